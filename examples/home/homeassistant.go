@@ -91,5 +91,7 @@ func (d *device) measurement(class, unit, stateClass string) entity {
 		"unit_of_measurement": unit,
 		"state_class":         stateClass,
 		"value_template":      "{{ value_json." + class + " }}",
+
+		"suggested_display_precision": 1,
 	}
 }

@@ -1,11 +1,11 @@
-// Writes the picture of docs/tasks/home.md: who sends what to whom in the home of `make home`.
+// Writes the pictures of the home of `make home`: who sends what to whom, and the devices with their values.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { launch } from './browser.js'
+import { launch, openView, showsAll } from './browser.js'
 
 const root = new URL('../../', import.meta.url).pathname
 const folder = await mkdtemp(join(tmpdir(), 'myelin-home-'))
@@ -28,6 +28,10 @@ try {
   const picture = await page.screenshot({ type: 'webp', quality: 80 })
   await writeFile(join(root, 'docs/images/home.webp'), picture)
   console.log(`docs/images/home.webp: ${Math.round(picture.length / 1000)} KB`)
+  await page.setViewport({ width: 1280, height: 720 })
+  await openView(page, 'devices')
+  await showsAll(page, '°C', 'kWh')
+  await page.screenshot({ path: join(root, 'docs/images/values.webp'), quality: 80 })
 } finally {
   await browser.close()
   home.kill('SIGINT')

@@ -16,7 +16,8 @@ import (
 const (
 	fails       = "(fails)"
 	unsupported = "(unsupported)"
-	report      = `{"n": 3, "x": 21.55, "whole": 2.0, "on": true, "nil": null, "s": "Low", "digits": " 12.5", "list": [1, "a"], "in": {"t": -4}}`
+	report      = `{"n": 3, "x": 21.55, "whole": 2.0, "on": true, "nil": null, "s": "Low", "digits": " 12.5",
+		"list": [1, "a"], "in": {"t": -4}}`
 )
 
 var examples = []struct{ source, payload, want string }{

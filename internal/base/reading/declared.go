@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// A value that a device has declared has a field of the form *KIND:HASH in place of a path. KIND is the name under which
+// A declared value has a field of the form *KIND:HASH in place of a path. KIND is the name under which
 // this package knows such a value, as smoke or battery, and otherwise "value". The field does not depend on topics and
 // names. Rules store it, and releases that do not know declarations refuse a rule with * in its field.
 

@@ -18,8 +18,8 @@ type Declarations interface {
 	// Known returns the current declared values whose fields pass a test. revision changes with the declarations, and
 	// there are no values if it equals after. It is 0 while the broker is still reading them.
 	Known(after uint64, wants func(field string) bool) (all []Known, revision uint64)
-	// Has reports whether a field is declared.
-	Has(field string) bool
+	// TopicOf returns the topic of a field, which may have wildcards, or "" if the field is not declared.
+	TopicOf(field string) string
 }
 
 // WholeHome is the filter of a rule for all detectors or batteries.
@@ -49,6 +49,21 @@ func (p *Probe) distrusts(v *reading.Reading) bool {
 	return mayBeVolts || p.declarations.Replaces(v)
 }
 
+// leaveFormerTopic ends the connection if the rule's declared value has moved to another topic.
+func (r *Run) leaveFormerTopic() {
+	if !r.isDeclared() {
+		return
+	}
+	filter := r.filter()
+	e := &r.Probe.listener
+	e.mu.Lock()
+	hasMoved := e.running && e.filter != filter
+	e.mu.Unlock()
+	if hasMoved {
+		e.close()
+	}
+}
+
 // followDeclarations judges the values that came before their declarations were read, and ends the entries that the
 // declarations no longer support. It returns an error if the rule's only value is not declared any more.
 func (r *Run) followDeclarations(t *deviceTable, now time.Time) error {
@@ -73,14 +88,15 @@ func (r *Run) followDeclarations(t *deviceTable, now time.Time) error {
 	}
 	for _, d := range t.all {
 		o := d.Value
-		isRemoved := reading.IsDeclared(o.Field) && !r.declarations.Has(o.Field)
+		isRemoved := reading.IsDeclared(o.Field) && r.declarations.TopicOf(o.Field) == ""
 		if isRemoved || r.distrusts(&reading.Reading{Quantity: o.quantity(), Topic: o.Topic, Path: o.Path}) {
 			r.endMatch(t, d, "the declaration of its device has changed", now)
 			o.Over = true
 		}
 	}
-	if r.isDeclared() && !r.declarations.Has(r.Field[0]) {
-		return &failure{FailResponse, "no device declares this value any more", "if the device was removed, remove this rule"}
+	if r.isDeclared() && r.declarations.TopicOf(r.Field[0]) == "" {
+		return &failure{FailResponse, "the broker has no declaration of this value any more",
+			"if the device was removed, remove this rule; the log says if declarations had no room"}
 	}
 	return nil
 }

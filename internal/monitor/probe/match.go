@@ -213,6 +213,8 @@ func (p *Probe) badWords(o *observation) string {
 	case p.Is == IsLowBattery && p.hasAnyField() && o.quantity().Name() != "battery_low":
 		state = o.Bad + " %"
 		limit = "which is low"
+	case p.Is == IsAlarm && o.Title != "":
+		limit = "which means " + o.quantity().Hazard()
 	}
 	if o.GoodAt != 0 { // an alert may stay the last word, while the value turns bad again
 		name += " has been "

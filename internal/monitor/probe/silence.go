@@ -19,7 +19,8 @@ type deviceListener struct {
 	mu      sync.Mutex // guards the fields below
 	running bool       // connected; otherwise ended is the reason
 	ended   error
-	refused error // why the last undecryptable message was ignored
+	filter  string // of the connection
+	refused error  // why the last undecryptable message was ignored
 	stop    context.CancelFunc
 	wg      sync.WaitGroup
 	came    chan struct{} // signals a received message
@@ -117,6 +118,7 @@ func (r *Run) listen(ctx context.Context, e *deviceListener, hear messageHandler
 	if e.running { // a concurrent run was faster
 		return nil
 	}
+	e.filter = filter
 	if r.IsRule() {
 		e.table.begin(time.Now(), ruleFilter, nil)
 		r.beginPast(&e.table, c)

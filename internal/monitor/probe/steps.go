@@ -50,8 +50,13 @@ func (r *Run) span(p Phase, begin, end time.Time) {
 	}
 }
 
-// filter returns the filter for subscribing.
-func (r *Run) filter() string { return r.placeholders.Replace(r.Subscribe) }
+// filter returns the filter for subscribing. A rule on a declared value listens where that is declared now.
+func (r *Run) filter() string {
+	if r.declarations != nil && r.isDeclared() {
+		return cmp.Or(r.declarations.TopicOf(r.Field[0]), r.Subscribe)
+	}
+	return r.placeholders.Replace(r.Subscribe)
+}
 
 // subscriber connects and subscribes.
 func (r *Run) subscriber(ctx context.Context, k packet.Connect, filter string) (*raw.Conn, error) {

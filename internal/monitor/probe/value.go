@@ -88,6 +88,7 @@ type ruleFacts struct {
 func value(ctx context.Context, r *Run) error {
 	t := &r.Probe.listener.table
 	broken := r.takeEnd() // connect again at once, because a missed message may be the only one
+	r.leaveFormerTopic()
 	fresh, err := r.keepListening(ctx, r.Probe.hearValues)
 	if err != nil {
 		return err
@@ -374,7 +375,7 @@ func (r *Run) adopt(t *deviceTable, now time.Time) {
 }
 
 func (p *Probe) coversEntry(filter string, o *observation) bool {
-	return isDevice(filter, o.Topic) && p.covers(o.quantity(), o.Path)
+	return (p.isDeclared() || isDevice(filter, o.Topic)) && p.covers(o.quantity(), o.Path)
 }
 
 func (o *observation) label() string { return cmp.Or(o.Title, o.quantity().Label()) }

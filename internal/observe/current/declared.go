@@ -17,8 +17,9 @@ type Declarations interface {
 
 // Interest says which declarations a topic has.
 type Interest struct {
-	Any, Detector bool
-	Selective     bool // a template reads several fields, so a number in one may decide about another
+	Bytes     int // the size of their templates, and a little more for each; 0: there are none
+	Detector  bool
+	Selective bool // a template reads several fields, so a number in one may decide about another
 }
 
 func (in *inbox) interestIn(topic string) Interest {
@@ -33,10 +34,11 @@ func (t *Table) Declare(d Declarations) { t.inbox.declarations.Store(&d) }
 
 // interpret returns the entries of the declared values in a message. A will counts as a message of the topic's sender.
 func (t *Table) interpret(m *numbered, from Sender) (all []entry, took time.Duration) {
-	d := t.inbox.declarations.Load()
-	if d == nil {
+	interest := t.inbox.interestIn(m.Topic)
+	if interest.Bytes == 0 {
 		return nil, 0
 	}
+	d := t.inbox.declarations.Load()
 	began := time.Now()
 	if last := t.SenderAt(m.Topic); last.includes(from) {
 		from = last
@@ -49,7 +51,7 @@ func (t *Table) interpret(m *numbered, from Sender) (all []entry, took time.Dura
 		}
 		all = append(all, e)
 	}
-	return all, time.Since(began)
+	return all, min(time.Since(began), time.Duration(interest.Bytes)*time.Microsecond) // as in parseRun
 }
 
 // Reread adds the declared values of an earlier message.

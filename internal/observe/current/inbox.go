@@ -203,7 +203,7 @@ func (t *Table) parseRun(messages []numbered, thinned bool) {
 		extra := t.merge(m, *m.sender, thinned)
 		// No machine takes longer than this, unless it does other work meanwhile.
 		longest := time.Duration(messages[i].bytes()) * time.Microsecond
-		in.credit -= min(in.since(began), longest) + extra
+		in.credit -= min(in.since(began), longest+extra)
 		began = time.Now()
 	}
 }
@@ -220,7 +220,7 @@ func (in *inbox) add(m *Message, shape uint64) (crowded bool) {
 		l = &in.urgent
 		signal(in.alarming)
 	}
-	if mayName || interest.Any { // even a digit may begin an alarm, or decide what a template does
+	if mayName || interest.Bytes > 0 { // even a digit may begin an alarm, or decide what a template does
 		shape = 0
 	}
 	if len(l.turns) == 0 {

@@ -46,8 +46,9 @@ type Entity struct {
 	Unit         string    `json:"unit,omitempty"`
 	Class        string    `json:"class,omitempty"`
 	Precision    *int      `json:"precision,omitempty"`
-	Expiry       int       `json:"expiry,omitempty"` // in seconds
-	Minor        bool      `json:"minor,omitempty"`  // a setting or a diagnostic value
+	Expiry       int       `json:"expiry,omitempty"`    // in seconds
+	OffDelay     int       `json:"off_delay,omitempty"` // the seconds after which On ends by itself
+	Minor        bool      `json:"minor,omitempty"`     // a setting or a diagnostic value
 	Availability []*Entity `json:"availability,omitempty"`
 	Mode         string    `json:"mode,omitempty"` // of Availability: all, any, or else latest
 

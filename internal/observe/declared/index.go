@@ -60,7 +60,7 @@ func (b *branch) appendMatches(all []*Entity, name string, hasMore bool) []*Enti
 
 // Index returns a view of the present declarations.
 func (r *Registry) Index() *Index {
-	x := &Index{mayPublish: r.o.MayPublish, fields: map[string]*Entity{}, topics: map[string][]*Entity{}, incomplete: maps.Clone(r.evicted)}
+	x := &Index{mayPublish: r.o.MayPublish, fields: map[string]*Entity{}, topics: map[string][]*Entity{}, incomplete: r.crowdedOwners()}
 	x.groupDevices(r.All())
 	loads := map[place]load{}
 	for _, d := range r.detectorsFirst() {
@@ -130,7 +130,7 @@ func (x *Index) DeviceOf(field string) *Device {
 	return nil
 }
 
-// IsIncomplete reports whether a limit has cost a sender some of its declarations.
+// IsIncomplete reports whether a limit may have cost a sender some of its declarations.
 func (x *Index) IsIncomplete(s current.Sender) bool { return x.incomplete[ownerOf(s)] }
 
 // On returns all entities on a topic, whether they apply or not. The caller must not change the list.
@@ -141,7 +141,7 @@ func (x *Index) On(name string) []*Entity {
 // InterestIn sums up the entities on a topic.
 func (x *Index) InterestIn(name string) (sum current.Interest) {
 	for _, e := range x.On(name) {
-		sum.Any = true
+		sum.Bytes += 16 + len(e.Template)
 		sum.Detector = sum.Detector || e.isDetector
 		sum.Selective = sum.Selective || (e.isSupported && !e.hasPath)
 	}
@@ -152,6 +152,11 @@ func (x *Index) InterestIn(name string) (sum current.Interest) {
 func (e *Entity) isOwnedBy(s current.Sender) bool {
 	own := e.owner.sender
 	return own.User == s.User && (own.User != "" || (own.Client == s.Client && s.Client != ""))
+}
+
+// IsEntitled reports whether an entity applies to the messages of any sender.
+func (x *Index) IsEntitled(e *Entity) bool {
+	return e.owner.name == "" || x.mayPublish(e.owner.sender, e.Topic)
 }
 
 // applying returns the entities that interpret a sender's message. The sender's own declaration of a field wins.

@@ -91,6 +91,11 @@ func textOf(v any, limit int) string {
 
 func (o options) text(names ...string) string { return textOf(o.get(names...), maxText) }
 
+func (o options) seconds(names ...string) int {
+	n, _ := strconv.ParseUint(o.text(names...), 10, 31) // 0 if it is no number
+	return int(n)
+}
+
 func (o options) name() string { return strings.TrimSpace(textOf(o.get("name"), maxName)) }
 
 func (o options) template(names ...string) string {
@@ -194,9 +199,8 @@ func (d *Declaration) add(component, object string, o, device options) {
 		Minor: o.text("entity_category", "ent_cat") != "" || strings.EqualFold(o.text("enabled_by_default", "en"), "false"),
 	}
 	e.Name = cmp.Or(o.name(), titleOf(e.Class), titleOf(object), "Value")
-	if seconds, err := strconv.ParseUint(o.text("expire_after", "exp_aft"), 10, 31); err == nil {
-		e.Expiry = int(seconds)
-	}
+	e.Expiry = o.seconds("expire_after", "exp_aft")
+	e.OffDelay = o.seconds("off_delay", "off_dly")
 	if digits, err := strconv.ParseUint(o.text("suggested_display_precision", "sug_dsp_prc"), 10, 4); err == nil {
 		e.Precision = new(int(digits))
 	}
@@ -277,7 +281,9 @@ func (o options) adaptLight(e *Entity) {
 // part returns one of several values of a component, on the topic of an option.
 func (o options) part(e Entity, word string, option ...string) Entity {
 	e.ID += " " + word
-	e.Name = strings.TrimSpace(e.Name + " " + word)
+	if !strings.HasSuffix(strings.ToLower(e.Name), word) {
+		e.Name = strings.TrimSpace(e.Name + " " + word)
+	}
 	if e.Name == word {
 		e.Name = titleOf(word)
 	}

@@ -23,7 +23,7 @@ type About struct {
 type Declaration struct {
 	Topic string         `json:"topic"`
 	From  current.Sender `json:"from"` // zero if the origin is unknown
-	// Realm keeps the fields of different owners apart. It stays when the declaration passes to another owner.
+	// Realm keeps the fields of different owners and devices apart. It stays when the declaration is replaced.
 	Realm    string    `json:"realm"`
 	Hash     uint64    `json:"hash"` // of the payload
 	Millis   int64     `json:"ms"`
@@ -41,7 +41,7 @@ func (d *Declaration) HasDetector() bool {
 
 func (d *Declaration) bytes() int {
 	const fixed = 340
-	n := fixed + len(d.Topic) + len(d.From.Client) + len(d.About.Name) + len(d.About.Model) + len(d.About.Via)
+	n := fixed + len(d.Topic) + len(d.Realm) + len(d.From.Client) + len(d.About.Name) + len(d.About.Model) + len(d.About.Via)
 	for _, id := range d.About.IDs {
 		n += 16 + len(id)
 	}
@@ -92,14 +92,13 @@ type Registry struct {
 	o        Options
 	topics   map[string][]*Declaration // at most one of each owner
 	owners   map[string]*owner
-	evicted  map[string]bool // the owners that have lost declarations
 	bytes    int
 	revision uint64
 }
 
 // New returns an empty Registry.
 func New(o Options) *Registry {
-	return &Registry{o: o, topics: map[string][]*Declaration{}, owners: map[string]*owner{}, evicted: map[string]bool{}}
+	return &Registry{o: o, topics: map[string][]*Declaration{}, owners: map[string]*owner{}}
 }
 
 // Revision grows with each change that should be stored.
@@ -137,7 +136,7 @@ func (r *Registry) Put(m *current.Message, from current.Sender) error {
 		}
 	}
 	d.From = from
-	d.Realm = cmp.Or(sender, d.Topic)
+	d.Realm = cmp.Or(sender, d.Topic) + "\x00" + cmp.Or(d.About.IDs...)
 	d.Hash = hash
 	d.Millis = m.Millis
 	d.Seen = m.Millis
@@ -178,7 +177,7 @@ func (r *Registry) Restore(d *Declaration) {
 	d.owner = r.owners[name]
 	for _, e := range d.Entities {
 		e.declaration = d
-		e.prepare(d.owner, d.Realm, cmp.Or(d.About.IDs...), e.Component, e.ID)
+		e.prepare(d.owner, d.Realm, e.Component, e.ID)
 		for i, source := range e.Availability {
 			e.Availability[i] = r.share(d.owner, source, +1)
 		}
@@ -272,11 +271,25 @@ func (r *Registry) makeRoom() {
 		r.remove(all[i])
 		lost[all[i].owner]++
 	}
-	maps.DeleteFunc(r.evicted, func(name string, _ bool) bool { return r.owners[name] == nil })
 	for o, count := range lost {
-		r.evicted[o.name] = true
 		r.o.Evicted(o.sender, count)
 	}
+}
+
+// crowdedOwners returns the owners that makeRoom may have cut, also before a restart.
+func (r *Registry) crowdedOwners() map[string]bool {
+	all := map[string]bool{}
+	if r.bytes < r.o.Bytes-r.o.Bytes/10 {
+		return all
+	}
+	largest := 0
+	for _, o := range r.owners {
+		largest = max(largest, o.bytes)
+	}
+	for name, o := range r.owners {
+		all[name] = o.bytes > largest/2
+	}
+	return all
 }
 
 // A device is forgotten after forgetAfter without a sign of life, because a radio gateway also hears the neighbours.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -18,17 +19,19 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
 	"github.com/myelin-mqtt/myelin/internal/observe/declared"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
+	"github.com/myelin-mqtt/myelin/topic"
 )
 
 // declarations takes the declarations that the feed hears, and keeps the table of values in step with them.
 type declarations struct {
-	api     *API
-	feed    *feed
-	log     *slog.Logger
-	index   atomic.Pointer[declared.Index]
-	edition atomic.Uint64 // counts the indexes that the table has followed
-	ignored atomic.Uint64
-	arrived chan struct{} // has a value if there may be something to apply or to save
+	api          *API
+	feed         *feed
+	log          *slog.Logger
+	index        atomic.Pointer[declared.Index]
+	edition      atomic.Uint64 // counts the indexes that the table has followed
+	beforeRefill atomic.Bool   // the feed has yet to read the history after a start
+	ignored      atomic.Uint64
+	arrived      chan struct{} // has a value if there may be something to apply or to save
 
 	inboxMu    sync.Mutex
 	inbox      []current.Message
@@ -36,8 +39,9 @@ type declarations struct {
 
 	mu       sync.Mutex // guards the fields of this group
 	registry *declared.Registry
-	indexed  uint64 // the revision of the registry that index shows
-	saved    uint64 // and that the file has
+	indexed  uint64          // the revision of the registry that index shows
+	saved    uint64          // and that the file has
+	unread   map[string]bool // see finishReading
 	period   readPeriod
 
 	applying chan struct{} // has a value during apply, and guards next
@@ -53,7 +57,9 @@ var (
 )
 
 func newDeclarations(a *API, f *feed) *declarations {
-	d := &declarations{api: a, feed: f, log: slog.New(slog.DiscardHandler), arrived: make(chan struct{}, 1), applying: make(chan struct{}, 1)}
+	d := &declarations{api: a, feed: f, log: slog.New(slog.DiscardHandler), arrived: make(chan struct{}, 1)}
+	d.applying = make(chan struct{}, 1)
+	d.unread = map[string]bool{}
 	d.index.Store(new(declared.Index))
 	d.registry = declared.New(declared.Options{
 		Bytes: tableBytes(budget.OfProgram()), Ignores: d.isZigbee, Evicted: d.reportEvicted,
@@ -231,39 +237,61 @@ func (d *declarations) follow(x *declared.Index) {
 		isMisread := changed[v.Field] != nil && before.Entity(v.Field) != nil && v.Detection() != reading.Alarm
 		return x.Entity(v.Field) == nil || isMisread || x.IsOutranked(v)
 	})
-	if !d.feed.filled.Load() { // the refill follows
+	if d.beforeRefill.Load() {
 		return
 	}
-	for _, e := range changed {
-		if reading.IsCommand(e.Topic) { // the table has no undeclared values there
-			topics[e.Topic] = true
-		}
+	for _, e := range changed { // a burst may have kept their messages from the table
+		topics[e.Topic] = true
 	}
-	d.reread(topics)
+	maps.DeleteFunc(topics, func(name string, _ bool) bool { return topic.HasWildcard(name) })
+	if isDone := d.reread(context.Background(), topics, shortRead/4); !isDone {
+		d.mu.Lock()
+		maps.Copy(d.unread, topics)
+		d.mu.Unlock()
+		d.signal()
+	}
 }
 
-// reread gives the table the last message of each topic again.
-func (d *declarations) reread(topics map[string]bool) {
+// finishReading continues what follow had no time for. Requests do not wait for it.
+func (d *declarations) finishReading(ctx context.Context) {
+	d.mu.Lock()
+	topics := d.unread
+	d.unread = map[string]bool{}
+	d.mu.Unlock()
+	if len(topics) == 0 {
+		return
+	}
+	if isDone := d.reread(ctx, topics, refillTime); !isDone {
+		d.feed.partial.Store(true)
+	}
+	d.edition.Add(1)
+}
+
+// reread gives the table the last message of each topic again, and deletes these topics from the set.
+func (d *declarations) reread(ctx context.Context, topics map[string]bool, limit time.Duration) (isDone bool) {
 	f := d.feed
 	if f.hasHistory() && len(topics) > 0 {
-		ctx, cancel := context.WithTimeout(context.Background(), shortRead)
+		ctx, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
 		of := newSenders()
 		of.Topics = topics
-		// After an error, the values come with the next messages.
-		_ = f.history.ReadBack(ctx, recorder.Period{}, of, func(r *recorder.Record) bool {
+		err := f.history.ReadBack(ctx, recorder.Period{}, of, func(r *recorder.Record) bool {
 			if f.keeps(r.Topic) {
 				f.Reread(messageOf(r))
 			}
 			delete(topics, r.Topic)
 			return len(topics) > 0
 		})
+		if err != nil {
+			return false
+		}
 	}
 	for name := range topics {
 		if x := retained(f.broker, name); x != nil && !recorder.Hides(x.Message(), "", f.settings().Except) {
 			f.Reread(current.Message{Topic: name, Payload: x.Message().Payload, Millis: x.Since.UnixMilli(), Source: current.Retained})
 		}
 	}
+	return true
 }
 
 // isRemoved reports whether a sender was a stored user that does not exist any more.
@@ -284,7 +312,7 @@ func (d *declarations) forgetSilent() {
 	defer d.mu.Unlock()
 	d.registry.ForgetSilent(func(device *declared.Device) (last time.Time) {
 		for _, e := range device.Entities {
-			if watched[addressOf(device)] || watched[e.Field] {
+			if isWatched(device, watched) || watched[e.Field] {
 				return time.Now()
 			}
 			if v := values[e.Field]; v != nil && v.At.After(last) {

@@ -59,11 +59,12 @@ func (d *declarations) replay(ctx context.Context, from int64) {
 		d.log.Warn("cannot read all declarations in the history; devices appear when they declare themselves again", "err", err)
 	}
 	d.apply()
+	d.beforeRefill.Store(false)
 }
 
 // keep applies and stores the changes, until ctx ends.
 func (d *declarations) keep(ctx context.Context, file *lineFile[declarationLine]) {
-	daily := time.NewTicker(day)
+	daily := time.NewTimer(time.Hour)
 	defer daily.Stop()
 	var due <-chan time.Time
 	for ctx.Err() == nil {
@@ -71,6 +72,7 @@ func (d *declarations) keep(ctx context.Context, file *lineFile[declarationLine]
 		case <-ctx.Done():
 		case <-daily.C:
 			d.forgetSilent()
+			daily.Reset(day)
 		case <-due:
 			due = nil
 			d.save(file)
@@ -81,6 +83,7 @@ func (d *declarations) keep(ctx context.Context, file *lineFile[declarationLine]
 			_ = clock.Sleep(ctx, time.Second) // a device sends many at once
 		}
 		d.apply()
+		d.finishReading(ctx)
 		if due == nil {
 			due = time.After(declarationRest)
 		}

@@ -31,7 +31,12 @@ func (a ruleDeclarations) InPercent(r *reading.Reading) bool {
 	return a.values.declarations.isZigbee(r.Topic)
 }
 
-func (a ruleDeclarations) Has(field string) bool { return a.values.index().Entity(field) != nil }
+func (a ruleDeclarations) TopicOf(field string) string {
+	if e := a.values.index().Entity(field); e != nil {
+		return e.Topic
+	}
+	return ""
+}
 
 func (a ruleDeclarations) Known(after uint64, wants func(field string) bool) (all []probe.Known, revision uint64) {
 	f := a.values

@@ -73,10 +73,7 @@ func (a *API) denials(ctx context.Context, s *api.Server, r *roster, e *entry, r
 	return d
 }
 
-// maxSuggestions limits the filters for one action.
-const maxSuggestions = 20
-
-// suggest returns filters that cover the topics, or nil. A device that declares itself gets one filter for each first
+// suggest returns filters for the topics that are free. A device that declares itself gets one filter for each first
 // level of its other topics, and one for each name in the topics of its declarations.
 func suggest(topics []string, isName, isFree func(string) bool) (filters []string) {
 	if !slices.ContainsFunc(topics, declared.IsTopic) {
@@ -94,9 +91,6 @@ func suggest(topics []string, isName, isFree func(string) bool) (filters []strin
 		}
 		groups[key] = append(groups[key], name)
 	}
-	if len(groups) > maxSuggestions {
-		return nil
-	}
 	for _, key := range slices.Sorted(maps.Keys(groups)) {
 		filter := key
 		if !topic.HasWildcard(key) {
@@ -104,10 +98,8 @@ func suggest(topics []string, isName, isFree func(string) bool) (filters []strin
 		}
 		if filter != "" && filter != declared.Prefix+"#" && isFree(filter) {
 			filters = append(filters, filter)
-		} else if len(groups[key]) == 1 && isFree(groups[key][0]) {
-			filters = append(filters, groups[key][0])
 		} else {
-			return nil
+			filters = append(filters, slices.DeleteFunc(groups[key], func(name string) bool { return !isFree(name) })...)
 		}
 	}
 	return filters

@@ -182,7 +182,8 @@ func (a *API) unguarded(r *roster) (all []UnguardedGateway) {
 			all = append(all, x)
 		}
 	}
-	if slices.ContainsFunc(rules, func(p monitor.StoredProbe) bool { return isForAll(p, probe.IsAlarm) && p.Subscribe == probe.WholeHome }) {
+	guardsHome := func(p monitor.StoredProbe) bool { return isForAll(p, probe.IsAlarm) && p.Subscribe == probe.WholeHome }
+	if slices.ContainsFunc(rules, guardsHome) {
 		return all
 	}
 	return append(all, r.sendersOfDetectors()...)

@@ -119,6 +119,7 @@ func (f *feed) start(dir string, log *slog.Logger) (stop func()) {
 	f.started = time.Now().UnixMilli()
 	f.filled.Store(!f.hasHistory())
 	f.repeating.Store(!f.filled.Load())
+	f.declarations.beforeRefill.Store(!f.filled.Load())
 	f.recall(file.memos())
 	f.history.Listen(recorder.Listener{Hear: f.hear, TakingChanged: f.adjustBypass})
 	f.adjustBypass()

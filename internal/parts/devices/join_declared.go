@@ -28,6 +28,10 @@ func (e *entry) declared() *declaredPart {
 // addressOf returns what identifies a declared device, whatever its name.
 func addressOf(d *declared.Device) string { return d.From.User + " " + cmp.Or(d.IDs...) }
 
+func isWatched(d *declared.Device, addresses map[string]bool) bool {
+	return slices.ContainsFunc(d.IDs, func(id string) bool { return addresses[d.From.User+" "+id] })
+}
+
 // addDeclared gives each declared device to the row of its sender, or adds a row below that.
 func (a *API) addDeclared(r *roster) declared.Values {
 	a.values.readRetained()
@@ -107,7 +111,7 @@ func (j *declaredJoin) addDevices(sender int32, all []*declared.Device) {
 		switch {
 		case known >= 0:
 			row = byID[d.IDs[known]]
-		case sender >= 0 && (d.IDs == nil || d == itself):
+		case sender >= 0 && (d.IDs == nil || (d == itself && !isWatched(d, j.watched))):
 		case j.deservesRow(d):
 			row = j.addChild(sender, d)
 		default:
@@ -148,7 +152,10 @@ func senderItself(all []*declared.Device) *declared.Device {
 // deservesRow reports whether a device is listed. A detector may never have sent a value.
 func (j *declaredJoin) deservesRow(d *declared.Device) bool {
 	hasValue := slices.ContainsFunc(d.Entities, func(e *declared.Entity) bool { return j.values[e.Field] != nil })
-	return hasValue || d.HasDetector || j.watched[addressOf(d)]
+	if hasValue || isWatched(d, j.watched) {
+		return true
+	}
+	return d.HasDetector && j.declarations.IsEntitled(d.Entities[0])
 }
 
 func (j *declaredJoin) addChild(sender int32, d *declared.Device) int32 {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"unicode"
@@ -37,8 +38,23 @@ func (a *API) ruleFor(ctx context.Context, s *api.Server, r *roster, e *entry, i
 	if err != nil {
 		return p, err
 	}
-	p.Name = ruleName(p, a.storedProbes())
+	p.Name = ruleName(p, a.rulesBeside(p))
 	return p, nil
+}
+
+// rulesBeside returns the stored probes. If p is about a declared value, a device's rule on the undeclared value behind
+// that gets the field of p, so that p replaces it.
+func (a *API) rulesBeside(p monitorpart.ProbeParams) map[string]monitor.StoredProbe {
+	stored := maps.Clone(a.storedProbes())
+	for _, v := range a.values.Declared(func(field string) bool { return slices.Contains(p.Field, field) }) {
+		for name, x := range stored {
+			if x.Kind == probe.KindValue && x.Target == "" && x.Device != "" && covers(x, newSeries(v)) {
+				x.Field = p.Field
+				stored[name] = x
+			}
+		}
+	}
+	return stored
 }
 
 // coverNetwork makes p a rule for all detectors or batteries behind a gateway, or of the whole home if e is nil.
@@ -97,7 +113,7 @@ func (a *API) coverValue(ctx context.Context, s *api.Server, p *monitorpart.Prob
 	}
 	if in.Filter == "" {
 		p.Device = e.id()
-		return coverDeclared(p, e.entry, &v)
+		return coverDeclared(p, &v)
 	}
 	if !topic.Match(in.Filter, v.Topic) {
 		return api.BadRequest("filter: it does not match "+fault.Quote(v.Topic)+", where the device sends the value",
@@ -131,7 +147,7 @@ func (a *API) valueForRule(shown []DeviceSeries, x *subject, in *watchIn) (Devic
 }
 
 // coverDeclared adapts a rule for one value, if that is declared.
-func coverDeclared(p *monitorpart.ProbeParams, e *entry, v *DeviceSeries) error {
+func coverDeclared(p *monitorpart.ProbeParams, v *DeviceSeries) error {
 	if v.entity == nil {
 		return nil
 	}
@@ -140,9 +156,6 @@ func coverDeclared(p *monitorpart.ProbeParams, e *entry, v *DeviceSeries) error 
 			"`myelin ctl device timeline --all` shows the undeclared values of its sender")
 	}
 	p.Subscribe = v.entity.Topic
-	if base, _, hasMore := topic.Cut(p.Subscribe); hasMore && e.isBehindGateway() { // a rename may change the other levels
-		p.Subscribe = base + "/#"
-	}
 	if p.Is == "" || !v.entity.IsBinary() {
 		return nil
 	}

@@ -32,7 +32,7 @@ func (a *API) shownValues(some ...*subject) []shown {
 			all[i].incomplete = ""
 		}
 		if x.declarations.IsIncomplete(current.Sender{Client: x.ID, User: x.User}) {
-			all[i].incomplete = "it has declared more values than the broker keeps, so some devices and values are missing"
+			all[i].incomplete = "its declarations fill the room that the broker has for them, so devices and values may be missing"
 		}
 	}
 	return all
@@ -58,11 +58,11 @@ func (x *subject) combine(sent []current.Value, values declared.Values) []Device
 func (x *subject) valuesIn(m current.Message) []DeviceSeries {
 	values := declared.Values{}
 	for _, r := range x.readDeclared(m, nil) {
-		values[r.Field] = new(current.ValueAt(r, m.Millis))
+		values[r.Field] = new(current.ValueAt(r, time.Now().UnixMilli())) // so that it does not count as expired
 	}
 	all := x.combine(current.ValuesIn(m), values)
 	for i := range all {
-		all[i].failed = false // it was current at its time
+		all[i].At = time.UnixMilli(m.Millis).UTC()
 	}
 	return all
 }
@@ -79,7 +79,11 @@ func declaredSeries(v *current.Value, e *declared.Entity, values declared.Values
 	s := newSeries(v)
 	s.entity = e
 	s.Name = e.Name
-	s.Meaning = e.Meaning(v.Text)
+	hasEnded := e.OffDelay > 0 && time.Since(v.At) > time.Duration(e.OffDelay)*time.Second
+	if hasEnded && e.IsBinary() && !s.Alarm && !s.Low && !v.Raw { // only a report or the owner ends an alarm
+		s.Value = declared.Off
+	}
+	s.Meaning = e.Meaning(s.Value)
 	if v.Raw {
 		s.Meaning = ""
 		s.Raw = true

@@ -83,7 +83,8 @@ func (e *entry) ranked(all []DeviceSeries) []DeviceSeries {
 			s.interpret(exposed)
 		}
 		s.rank = rankOf(s, exposed)
-		if isGuess := s.entity == nil && s.Unit == "" && !s.isDetector && !s.Low; isGuess && e.declared() != nil {
+		isKnown := s.entity != nil || s.isDetector || s.Low || (s.Unit != "" && e.children() == nil)
+		if !isKnown && e.declared() != nil {
 			s.rank = rankUndeclared
 		}
 		if zigbee == nil { // zigbee2mqtt also sends null after each action

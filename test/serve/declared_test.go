@@ -1,0 +1,87 @@
+package serve
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/parts/devices"
+)
+
+// declarer connects a new user who may declare anything.
+func (s *site) declarer(node int, name string) *client.Client {
+	s.ctl("user-add", values{"user": name, "password": "secret"})
+	s.ctl("user-allow", values{"user": name, "action": "publish", "topic": "homeassistant/#"})
+	return s.dial(node, name, client.Options{ClientID: name})
+}
+
+// declare sends the declaration of a device behind the user hub. It is not retained.
+func (s *site) declare(c *client.Client, id, name, component string) {
+	const form = `{"dev": {"ids": %q, "name": %q}, "~": "devices/hub/%[2]s", "stat_t": "~", "avty_t": "~/status", "cmps": {"x": {%s}}}`
+	s.send(c, "homeassistant/device/"+id+"/config", fmt.Sprintf(form, id, name, component), false)
+}
+
+func (s *site) showsValue(device, want string) {
+	s.t.Helper()
+	answers(s, "device-timeline", values{"device": device}, want, func(l devices.DeviceTimeline) (text string) {
+		for _, v := range l.Values {
+			text += fmt.Sprintf("%s %s%s with %d points", v.Name, v.Value, v.Unit, len(v.Points))
+		}
+		return text
+	})
+}
+
+func (s *site) matches(device string, want ...string) {
+	s.t.Helper()
+	answers(s, "device", values{"device": device}, fmt.Sprint(want), func(d devices.DeviceDetail) string {
+		var got []string
+		for _, m := range d.Matches {
+			got = append(got, m.Text)
+		}
+		slices.Sort(got)
+		return fmt.Sprint(got)
+	})
+}
+
+func TestDeclaredDevices(t *testing.T) {
+	const (
+		smoke       = `"p": "binary_sensor", "dev_cla": "smoke", "pl_on": 2, "pl_off": 0`
+		thermometer = `"p": "sensor", "name": "Air", "unit_of_meas": "°C", "val_tpl": "{{ value_json.t / 10 }}"`
+	)
+	onBothSites(t, func(t *testing.T, size int) {
+		s := startWithDevices(t, size)
+		defer s.stop()
+		hub := s.declarer(1, "hub")
+		s.send(hub, "devices/hub/Attic", `{"t": 150}`, false)
+		s.send(hub, "devices/hub/Attic", `{"t": 172}`, false)
+		s.showsValue("hub", "t 172 with 2 points")
+		s.ctl("watch-device", values{"all": "detectors", "interval": "1s"})
+		s.declare(hub, "1", "Hall", smoke)
+		s.declare(hub, "2", "Attic", thermometer)
+		s.send(hub, "devices/hub/Hall", "2", false)
+		s.showsValue("Attic", "Air 17.2°C with 2 points")
+		s.matches("Hall", "Smoke is on, which means smoke")
+
+		s.ctl("watch-device", values{"device": "Attic", "value": "Air", "above": "30", "interval": "1s"})
+		s.ctl("watch-device", values{"device": "Attic"})
+		stranger := s.declarer(2, "stranger")
+		s.send(stranger, "homeassistant/device/1/config", "", false)
+		s.declare(stranger, "1", "Hall", `"p": "sensor", "name": "Calm"`)
+		s.declare(hub, "2", "Loft", thermometer)
+		s.send(hub, "devices/hub/Loft", `{"t": 315}`, false)
+		s.send(hub, "devices/hub/Loft/status", "offline", false)
+		s.matches("Loft", "Air is 31.5 °C, above 30")
+		answers(s, "device", values{"device": "Loft"}, "offline true 1", func(d devices.DeviceDetail) string {
+			return fmt.Sprintf("%s %v %d", d.State, d.Alert != nil, len(d.Rules))
+		})
+
+		s.stop()
+		s.start()
+		s.showsValue("declared:hub/Hall", "Smoke on with 0 points")
+		s.showsValue("Loft", "Air 31.5°C with 1 points")
+		s.matches("Hall", "Smoke is on, which means smoke")
+		s.send(s.dial(0, "hub", client.Options{ClientID: "hub"}), "homeassistant/device/1/config", "", false)
+		s.lists(values{"match": "Hall"}, "")
+	})
+}
