@@ -191,7 +191,11 @@ function ruleLine(rule, it, page) {
         h(
           'small.soft',
           'For all devices ',
-          rule.all ? (rule.filter === '#' ? 'of the home' : 'of its gateway') : ['on ', h('code.name', name(rule.filter ?? '', 120))],
+          rule.all
+            ? rule.filter === '#'
+              ? 'of the home'
+              : 'of its gateway'
+            : ['on ', h('code.name', name(rule.filter ?? '', 120))],
         ),
       ruleNote(rule),
     ),
