@@ -20,7 +20,7 @@ func (m *model) drop(e event) {
 		!slices.ContainsFunc(m.claims, func(c *claim) bool { return c.name == e.name && c.concernsClient(e.client) }) {
 		m.fail("message queued without a claim", "%s is dropped from the queue of %s, where it does not belong", e.name, e.client)
 	}
-	if e.why == broker.DropRefused && e.name == "" { // it is no loss of a message that was accepted
+	if e.why == broker.DropRefused && (e.name == "" || e.name == "empty") { // it is no loss of a message that was accepted
 		return
 	}
 	l := new(loss)
