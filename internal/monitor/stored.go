@@ -55,6 +55,9 @@ type StoredProbe struct {
 
 // check returns the settings of the probe, without its password and its device.
 func (p StoredProbe) check() probe.Check {
+	if p.WatchesDeclared() {
+		p.Field = nil
+	}
 	return probe.Check{
 		Name: p.Name, Kind: p.Kind, Target: p.Target, Publish: p.Publish, Subscribe: p.Subscribe, Message: p.Message,
 		Retained: p.Retained, Silent: p.Silent, Username: p.Username, Insecure: p.Insecure,
@@ -115,6 +118,9 @@ func (p StoredProbe) Watches() string {
 	}
 	return ""
 }
+
+// WatchesDeclared reports whether the probe is the watch of a declared device.
+func (p StoredProbe) WatchesDeclared() bool { return strings.HasPrefix(p.Watches(), "declared:") }
 
 // storedProbe compiles a stored probe. The file's defaults do not apply, because they may contain passwords.
 func (c *Config) storedProbe(p StoredProbe, own Broker) (*entry, error) {

@@ -10,7 +10,7 @@ import (
 
 // Declarations interpret messages. declared.Index documents the methods, which must not call the table.
 type Declarations interface {
-	Read(topic string, payload []byte, from Sender, wants func(field string) bool) []reading.Reading
+	Read(m *Message, from Sender, wants func(field string) bool) []reading.Reading
 	Describe(*reading.Reading)
 	InterestIn(topic string) Interest
 }
@@ -44,7 +44,7 @@ func (t *Table) interpret(m *numbered, from Sender) (all []entry, took time.Dura
 		from = last
 	}
 	place := entry{millis: m.Millis, number: m.number, source: m.Source}
-	for _, r := range (*d).Read(m.Topic, m.Payload, from, nil) {
+	for _, r := range (*d).Read(&m.Message, from, nil) {
 		e := place.with(&r)
 		if r.Text == "" {
 			e = place.as(isNull, r.Field)

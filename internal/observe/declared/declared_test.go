@@ -36,7 +36,7 @@ func (h home) declare(who, where, payload string) error {
 func (h home) read(payload string) string {
 	var all []string
 	x := h.Index()
-	for _, r := range x.Read("hub/state", []byte(payload), user("hub"), nil) {
+	for _, r := range x.Read(&current.Message{Topic: "hub/state", Payload: []byte(payload), Millis: 1}, user("hub"), nil) {
 		text := r.Title + "=" + r.Text + r.Unit
 		for mark, has := range map[string]bool{" alarm": r.Detection() == reading.Alarm, " low": r.IsLowBattery(false), " raw": r.Raw} {
 			if has {
@@ -94,6 +94,7 @@ func TestWhoMayDeclareAndRemove(t *testing.T) {
 		{"app", smoke, "Smoke=on alarm"},
 		{"app", calm, "Calm=True"},
 		{"hub", smoke, "Smoke=on alarm, no guess"},
+		{"app", calm, "Smoke=on alarm, no guess"},
 		{"stranger", "", "Smoke=on alarm, no guess"},
 		{"", "", "Smoke=on alarm, no guess"},
 		{"hub", `{"migrate_discovery": true}`, "Smoke=on alarm, no guess"},
@@ -107,9 +108,28 @@ func TestWhoMayDeclareAndRemove(t *testing.T) {
 		if h.Index().Replacing(guess, user("hub")) != nil {
 			got += ", no guess"
 		}
-		if got != step.want || err != nil {
+		if got != step.want || (err != nil) != (step.payload == "" && got != "") {
 			t.Errorf("step %d: got %q and %v, want %q", i, got, err, step.want)
 		}
+	}
+}
+
+func TestADeviceKeepsItsFieldsUnderAnotherUser(t *testing.T) {
+	h := newHome(1 << 20)
+	h.declare("app", "binary_sensor/x", smoke)
+	before := h.All()[0].Entities[0].Field
+	h.declare("hub", "binary_sensor/x", strings.Replace(smoke, "4711", "0815", 1))
+	if x := h.Index(); len(x.Devices) != 1 || x.DeviceOf(before).From.User != "hub" {
+		t.Errorf("got %d devices, and %+v has the field", len(x.Devices), x.DeviceOf(before))
+	}
+}
+
+func TestANewUnitDoesNotApplyToOldMessages(t *testing.T) {
+	h := newHome(1 << 20)
+	h.declare("hub", "sensor/x", `{"stat_t": "hub/state", "unit_of_meas": "°C"}`)
+	h.declare("hub", "sensor/x", `{"stat_t": "hub/state", "unit_of_meas": "°F"}`)
+	if got := h.read("4"); got != "" {
+		t.Errorf("got %s", got)
 	}
 }
 

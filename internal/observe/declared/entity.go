@@ -48,6 +48,7 @@ type Entity struct {
 	Precision    *int      `json:"precision,omitempty"`
 	Expiry       int       `json:"expiry,omitempty"`    // in seconds
 	OffDelay     int       `json:"off_delay,omitempty"` // the seconds after which On ends by itself
+	Since        int64     `json:"since,omitempty"`     // in Unix milliseconds; earlier messages have another unit
 	Minor        bool      `json:"minor,omitempty"`     // a setting or a diagnostic value
 	Availability []*Entity `json:"availability,omitempty"`
 	Mode         string    `json:"mode,omitempty"` // of Availability: all, any, or else latest

@@ -192,18 +192,19 @@ func (x *Index) IsOutranked(v *current.Value) bool {
 }
 
 // Read returns the declared values in a message. A value without a text has been withdrawn. wants may be nil.
-func (x *Index) Read(name string, payload []byte, from current.Sender, wants func(field string) bool) (all []reading.Reading) {
+func (x *Index) Read(m *current.Message, from current.Sender, wants func(field string) bool) (all []reading.Reading) {
+	name := m.Topic
 	entities := x.applying(name, from)
-	if len(entities) == 0 || len(payload) == 0 {
+	if len(entities) == 0 || len(m.Payload) == 0 {
 		return nil
 	}
-	in := &jinja.Input{Payload: payload}
+	in := &jinja.Input{Payload: m.Payload}
 	filter := reading.FilterOf(name)
 	loads := map[*owner]load{} // many filters may match one topic
 	for _, e := range entities {
 		sum, fits := loads[e.owner].with(e)
 		loads[e.owner] = sum
-		if !fits || (wants != nil && !wants(e.Field)) || e.isMissingFrom(in) {
+		if !fits || m.Millis < e.Since || (wants != nil && !wants(e.Field)) || e.isMissingFrom(in) {
 			continue
 		}
 		if r, isUpdate := e.read(in); isUpdate {

@@ -126,6 +126,9 @@ func (o options) topic(base string, names ...string) string {
 // parse reads the message on a topic for which IsTopic holds. It keeps only the options that it uses, because others
 // may be secret.
 func parse(name string, payload []byte) (*Declaration, error) {
+	if len(payload) == 0 {
+		return new(Declaration), nil
+	}
 	if len(payload) > maxDeclaration {
 		return nil, errTooLarge
 	}

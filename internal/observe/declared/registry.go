@@ -39,6 +39,31 @@ func (d *Declaration) HasDetector() bool {
 	return slices.ContainsFunc(d.Entities, func(e *Entity) bool { return e.isDetector })
 }
 
+// repeats reports whether d declares the same values as another declaration, for a device of the same name.
+func (d *Declaration) repeats(other *Declaration) bool {
+	return d.About.Name == other.About.Name && slices.EqualFunc(d.Entities, other.Entities, func(a, b *Entity) bool {
+		return a.Source == b.Source && a.ID == b.ID && a.Name == b.Name && a.Class == b.Class
+	})
+}
+
+// succeed lets d continue a declaration that it replaces.
+func (d *Declaration) succeed(old *Declaration) {
+	d.Realm = old.Realm
+	before := map[string]*Entity{}
+	for _, e := range old.Entities {
+		before[e.ID] = e
+	}
+	for _, e := range d.Entities {
+		switch x := before[e.ID]; {
+		case x == nil:
+		case x.Unit != "" && x.Unit != e.Unit:
+			e.Since = d.Millis
+		default:
+			e.Since = x.Since
+		}
+	}
+}
+
 func (d *Declaration) bytes() int {
 	const fixed = 340
 	n := fixed + len(d.Topic) + len(d.Realm) + len(d.From.Client) + len(d.About.Name) + len(d.About.Model) + len(d.About.Via)
@@ -104,21 +129,31 @@ func New(o Options) *Registry {
 // Revision grows with each change that should be stored.
 func (r *Registry) Revision() uint64 { return r.revision }
 
+// ErrNotOwner is the error for a removal that its sender has no right to.
+var ErrNotOwner = errors.New("only its owner, or a user who may publish its values, can remove a declaration")
+
 // Put takes a message on a topic for which IsTopic holds. An empty payload removes a declaration.
 func (r *Registry) Put(m *current.Message, from current.Sender) error {
 	hash := crc64.Checksum(m.Payload, crc64.MakeTable(crc64.ECMA))
 	sender := ownerOf(from)
-	var replaced []*Declaration
 	for _, old := range r.topics[m.Topic] {
-		isOwn := old.owner.name == sender
 		saysLess := sender == "" || (from.User == "" && old.From.User != "")
-		if old.Hash == hash && (isOwn || saysLess) {
+		if old.Hash == hash && (old.owner.name == sender || saysLess) {
 			r.touch(old, m.Millis)
 			return nil
 		}
-		// An owner without a user may have another client identifier at each start.
-		mayYield := len(m.Payload) == 0 || old.From.User == ""
-		if !isOwn && !(mayYield && r.mayRemove(from, old)) {
+	}
+	d, err := parse(m.Topic, m.Payload)
+	if errors.Is(err, errMigration) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	var replaced []*Declaration
+	for _, old := range r.topics[m.Topic] {
+		// A device may have got another user. Without a user, it may have another client identifier at each start.
+		mayYield := len(m.Payload) == 0 || old.From.User == "" || d.repeats(old)
+		if old.owner.name != sender && !(mayYield && r.mayRemove(from, old)) {
 			continue
 		}
 		if m.Millis < old.Millis && old.Millis <= time.Now().UnixMilli() {
@@ -126,14 +161,8 @@ func (r *Registry) Put(m *current.Message, from current.Sender) error {
 		}
 		replaced = append(replaced, old)
 	}
-	d := new(Declaration)
-	if len(m.Payload) > 0 {
-		var err error
-		if d, err = parse(m.Topic, m.Payload); errors.Is(err, errMigration) {
-			return nil
-		} else if err != nil {
-			return err
-		}
+	if len(m.Payload) == 0 && replaced == nil && r.topics[m.Topic] != nil {
+		return ErrNotOwner
 	}
 	d.From = from
 	d.Realm = cmp.Or(sender, d.Topic) + "\x00" + cmp.Or(d.About.IDs...)
@@ -141,7 +170,7 @@ func (r *Registry) Put(m *current.Message, from current.Sender) error {
 	d.Millis = m.Millis
 	d.Seen = m.Millis
 	for _, old := range replaced {
-		d.Realm = old.Realm
+		d.succeed(old)
 		r.remove(old)
 	}
 	r.Restore(d)

@@ -125,6 +125,10 @@ func (d *declarations) put(m *current.Message) error {
 	defer d.mu.Unlock()
 	before := d.registry.Revision()
 	err := d.registry.Put(m, from)
+	if errors.Is(err, declared.ErrNotOwner) && d.isAdministrator(from, m.Topic) {
+		d.registry.Remove(func(x *declared.Declaration) bool { return x.Topic == m.Topic && x.Millis <= m.Millis })
+		err = nil
+	}
 	if m.Source == current.Recorded {
 		d.period.Until = m.Millis
 	}
@@ -132,6 +136,13 @@ func (d *declarations) put(m *current.Message) error {
 		d.signal()
 	}
 	return err
+}
+
+// isAdministrator reports whether a message has come from `ctl pub`. Any client can imitate its identifier, but then
+// needs a user or an access rule for the topic.
+func (d *declarations) isAdministrator(from current.Sender, topic string) bool {
+	isOwn := from.User == "" && hidden.Get(d.feed.broker).IsOwnClient(from.Client)
+	return isOwn && d.api.mayPublish != nil && !d.api.mayPublish(from, topic)
 }
 
 // hear is like put, but reports an error itself.

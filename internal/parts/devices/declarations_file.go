@@ -28,7 +28,7 @@ type declarationLine struct {
 const declarationRest = time.Minute
 
 // load reads the file. It returns the time from which the history may have further declarations.
-func (d *declarations) load(file *lineFile[declarationLine]) (until int64) {
+func (d *declarations) load(file *lineFile[declarationLine]) (from int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.period.Began = time.Now().UnixMilli()
@@ -41,7 +41,7 @@ func (d *declarations) load(file *lineFile[declarationLine]) (until int64) {
 		return line != declarationLine{}
 	})
 	d.saved = d.registry.Revision()
-	return d.period.Until
+	return d.period.Until + 1
 }
 
 // replay reads the declarations that the history has from a time on.
@@ -67,6 +67,7 @@ func (d *declarations) keep(ctx context.Context, file *lineFile[declarationLine]
 	daily := time.NewTimer(time.Hour)
 	defer daily.Stop()
 	var due <-chan time.Time
+	var rested time.Time
 	for ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
@@ -75,8 +76,9 @@ func (d *declarations) keep(ctx context.Context, file *lineFile[declarationLine]
 			daily.Reset(day)
 		case <-due:
 			due = nil
+			rested = time.Now().Add(declarationRest)
 			d.save(file)
-			if !file.failed {
+			if !file.failed && d.feed.filled.Load() {
 				continue
 			}
 		case <-d.arrived:
@@ -85,7 +87,7 @@ func (d *declarations) keep(ctx context.Context, file *lineFile[declarationLine]
 		d.apply()
 		d.finishReading(ctx)
 		if due == nil {
-			due = time.After(declarationRest)
+			due = time.After(time.Until(rested))
 		}
 	}
 	d.save(file)

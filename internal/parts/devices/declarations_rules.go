@@ -2,11 +2,13 @@ package devices
 
 import (
 	"context"
+	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/reading"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/observe/current"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -20,7 +22,7 @@ func (a ruleDeclarations) Read(topic string, payload []byte, wants func(field st
 	if len(f.index().On(topic)) == 0 || recorder.Hides(&packet.Message{Topic: topic, Payload: payload}, "", f.settings().Except) {
 		return nil
 	}
-	return f.index().Read(topic, payload, f.SenderAt(topic), wants)
+	return f.index().Read(&current.Message{Topic: topic, Payload: payload, Millis: time.Now().UnixMilli()}, f.SenderAt(topic), wants)
 }
 
 func (a ruleDeclarations) Replaces(r *reading.Reading) bool {
@@ -64,6 +66,9 @@ func (a *API) complete(ctx context.Context, s *api.Server, p *monitor.StoredProb
 		if e := a.values.index().Entity(field); e != nil {
 			p.Title = e.Name
 		}
+	}
+	if p.WatchesDeclared() { // earlier releases would never miss the device, and refuse a watch with a field
+		p.Field = []string{probe.AnyField}
 	}
 	p.Address, err = a.lastingAddress(ctx, s, p.Watches())
 	return err

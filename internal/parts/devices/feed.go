@@ -109,6 +109,12 @@ func (f *feed) hasHistory() bool { return f.history != nil && len(f.settings().T
 // keeps reports whether the history gets the messages of a topic.
 func (f *feed) keeps(name string) bool { return f.settings().Keeps(name) }
 
+// hearsAny reports whether the table learns of new messages on one of the topics, or would if there are none yet.
+func (f *feed) hearsAny(topics []string) bool {
+	isHeard := func(name string) bool { return f.keeps(name) || retained(f.broker, name) != nil }
+	return slices.ContainsFunc(topics, isHeard) || (topics == nil && f.hasHistory())
+}
+
 func (f *feed) index() *declared.Index { return f.declarations.index.Load() }
 
 // start begins to follow the history, and to store alarms and declarations in the data directory.

@@ -10,6 +10,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/internal/monitor"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
@@ -38,6 +39,7 @@ func (a *API) addClients(r *roster, s *api.Server) (gateways map[string]*visit) 
 	r.users = make(map[string]int32, users)
 	r.texts = make([]byte, 0, cap(r.all)*usualText)
 	j := clientJoin{roster: r, table: a.table, several: map[string][]int32{}, visits: map[int32]*visit{}}
+	j.probes = a.storedProbes()
 	isOwn := hidden.Get(s.Broker()).IsOwnClient
 	hidden.Get(s.Broker()).EachClient(func(c *snapshot.Client) {
 		if !isOwn(c.ID) {
@@ -74,6 +76,7 @@ func (a *API) addClients(r *roster, s *api.Server) (gateways map[string]*visit) 
 type clientJoin struct {
 	*roster
 	table   *identity.Table
+	probes  map[string]monitor.StoredProbe
 	several map[string][]int32 // the clients of the users that have more than one
 	visits  map[int32]*visit   // of the entries that have no session
 
@@ -183,7 +186,8 @@ func (j *clientJoin) settle(user string, some []int32) {
 			return false
 		}
 		beside := i != latest && v.Ended-max(v.Began, latestFrom) >= longOverlap.Milliseconds()
-		if j.staysListed(v) && (beside || sessions >= manySessions) {
+		_, isWatched := j.probes[monitor.WatchPrefix+"client:"+v.Client]
+		if isWatched || (j.staysListed(v) && (beside || sessions >= manySessions)) {
 			return false
 		}
 		j.all[i].source = dropped

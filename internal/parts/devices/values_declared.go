@@ -72,7 +72,7 @@ func (x *subject) readDeclared(m current.Message, wants func(field string) bool)
 	if x.declared() == nil || !current.HasValues(m.Topic, len(m.Payload)) {
 		return nil
 	}
-	return slices.DeleteFunc(x.declarations.Read(m.Topic, m.Payload, x.sender, wants), func(r reading.Reading) bool { return r.Text == "" })
+	return slices.DeleteFunc(x.declarations.Read(&m, x.sender, wants), func(r reading.Reading) bool { return r.Text == "" })
 }
 
 func declaredSeries(v *current.Value, e *declared.Entity, values declared.Values) DeviceSeries {

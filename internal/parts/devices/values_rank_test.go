@@ -23,7 +23,8 @@ func valuesOf(zigbee *zigbeeDefinition, messages ...string) []DeviceSeries {
 
 // openChart returns a chart that takes every value.
 func openChart(step int64) *chart {
-	return &chart{step: step, series: map[reading.Quantity]*DeviceSeries{}, isOpen: func(string) bool { return true }}
+	of := &subject{entry: new(entry)}
+	return &chart{of: of, step: step, series: map[reading.Quantity]*DeviceSeries{}, isOpen: func(string) bool { return true }}
 }
 
 // showsInList checks the values in the row of a device. Each message is a topic, a blank and a payload. The newest

@@ -62,7 +62,11 @@ func (a *API) sight(ctx context.Context, s *api.Server, id string, limit time.Du
 	x := probe.Sighting{Present: f.Told == judge.Online, BrokerStart: a.started, Seen: verdict.Detail(&f)}
 	x.OnlySilent = f.Told == judge.Unknown
 	x.Hint = cmp.Or(words.Guess(), "`myelin ctl device show "+phrase.ShellWord(e.id())+"` has the details")
-	if since, alive := f.Absence(); since != 0 {
+	absent := f
+	if e.source == fromDeclaration && !e.rare.hasAvailability { // its gateway may connect only to send
+		absent.CutOff = false
+	}
+	if since, alive := absent.Absence(); since != 0 {
 		x.Since = timeOf(since + 1) // it was rounded down
 		x.Alive = alive
 	}

@@ -69,6 +69,10 @@ func (a *API) watchDevice(ctx context.Context, s *api.Server, in *watchIn) (moni
 		if in.Value != "" || in.All != "" {
 			return a.ruleFor(ctx, s, r, e, in)
 		}
+		if e.source == fromDeclaration && !a.values.hearsAny(e.declared().topics) {
+			return none, api.BadRequest("device: the broker does not follow the messages of "+fault.Quote(e.name),
+				"add its topics to history.topics, or give value and silent")
+		}
 		p := a.watchOf(r, e)
 		p.Interval = cmp.Or(in.Interval, "30s")
 		p.Silent = cmp.Or(in.Silent, p.Silent)
