@@ -155,7 +155,8 @@ func (m *model) account(events []event) {
 	for _, c := range m.claims {
 		unread := slices.ContainsFunc(m.receivers(c), func(s *session) bool { return s.link != nil && s.link.stalls })
 		// A node may hold a message behind retained ones while the cluster drops it from the queue, see delivery.md.
-		held := m.shape == inCluster && c.session != nil && !c.retained && m.fetches(c.session)
+		// Client q publishes amid a SUBSCRIBE, which holds messages even if it finds no retained one.
+		held := m.shape == inCluster && c.session != nil && !c.retained && (m.fetches(c.session) || c.from == "q")
 		if c.state == waiting && c.surelyLost && !unread && !held {
 			m.miss(c, "")
 		}
