@@ -55,9 +55,6 @@ type StoredProbe struct {
 
 // check returns the settings of the probe, without its password and its device.
 func (p StoredProbe) check() probe.Check {
-	if p.WatchesDeclared() {
-		p.Field = nil
-	}
 	return probe.Check{
 		Name: p.Name, Kind: p.Kind, Target: p.Target, Publish: p.Publish, Subscribe: p.Subscribe, Message: p.Message,
 		Retained: p.Retained, Silent: p.Silent, Username: p.Username, Insecure: p.Insecure,
@@ -132,6 +129,9 @@ func (c *Config) storedProbe(p StoredProbe, own Broker) (*entry, error) {
 	}
 	o := probe.Options{Discreet: p.Target != "", OneDevice: p.Device}
 	watched := p.Watches()
+	if p.WatchesDeclared() { // its field only keeps earlier releases from running it
+		p.Field = nil
+	}
 	if watched != "" && own.Sight != nil {
 		o.Sight = func(ctx context.Context) (probe.Sighting, error) { return own.Sight(ctx, watched, p.Silent) }
 		// A watch does not connect; its target is only displayed.

@@ -64,7 +64,7 @@ func TestDeclaredDevices(t *testing.T) {
 		s.matches("Hall", "Smoke is on, which means smoke")
 
 		s.ctl("watch-device", values{"device": "Attic", "value": "Air", "above": "30", "interval": "1s"})
-		s.ctl("watch-device", values{"device": "Attic"})
+		s.ctl("watch-device", values{"device": "Attic", "interval": "1s"})
 		stranger := s.declarer(2, "stranger")
 		s.send(stranger, "homeassistant/device/1/config", "", false)
 		s.declare(stranger, "1", "Hall", `"p": "sensor", "name": "Calm"`)
@@ -73,7 +73,7 @@ func TestDeclaredDevices(t *testing.T) {
 		s.send(hub, "devices/hub/Loft/status", "offline", false)
 		s.matches("Loft", "Air is 31.5 °C, above 30")
 		answers(s, "device", values{"device": "Loft"}, "offline true 1", func(d devices.DeviceDetail) string {
-			return fmt.Sprintf("%s %v %d", d.State, d.Alert != nil, len(d.Rules))
+			return fmt.Sprintf("%s %v %d", d.State, d.Alert != nil && d.Bell, len(d.Rules))
 		})
 
 		s.stop()
