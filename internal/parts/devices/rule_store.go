@@ -106,6 +106,9 @@ func (a *API) coverValue(ctx context.Context, s *api.Server, p *monitorpart.Prob
 	if err := checkCondition(v, in); err != nil {
 		return err
 	}
+	if v.entity != nil && in.Value == v.Path { // a script gets the same name as before the value was declared
+		v.Name = reading.Quantity{Filter: v.Filter, Field: v.Path}.Name()
+	}
 	p.Name = fmt.Sprintf("%s: %s %s", cmp.Or(in.Filter, e.name), v.Name, conditionOf(p.Above != "", p.Below != "", p.Is != ""))
 	p.Subscribe = cmp.Or(in.Filter, v.Filter)
 	if v.Field != "" {
