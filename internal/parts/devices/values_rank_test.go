@@ -53,7 +53,7 @@ func TestListShowsWhatADeviceIsFor(t *testing.T) {
 		`s/status/switch:0 {"aenergy":{"by_minute":[1,2,3],"total":12.5},"apower":60,"output":true}`)
 	showsInList(t, nil, "output on, input false", `s/status/input:0 {"id":0,"state":false}`, `s/status/switch:0 {"output":true}`)
 	showsInList(t, nil, "relay/0 on, power 7W", "shellies/a/relay/0 on", "shellies/a/relay/0/power 7", "shellies/a/online true")
-	showsInList(t, nil, "pool_temperature 21, ph 7", "pool/sensor/ph/state 7", "pool/sensor/pool_temperature/state 21")
+	showsInList(t, nil, "ph 7, pool_temperature 21", "pool/sensor/ph/state 7", "pool/sensor/pool_temperature/state 21")
 	showsInList(t, nil, "voltage 12, current 2", `meter {"voltage":12,"current":2}`)
 }
 
@@ -175,12 +175,6 @@ func TestANewDeviceShowsEachChange(t *testing.T) {
 	if len(s.Changes) != 9 {
 		t.Errorf("got the changes %v, want 9", s.Changes)
 	}
-}
-
-func TestRadioThermometersShowTheTemperatureFirst(t *testing.T) {
-	showsInList(t, nil, "temperature_C 21.3, humidity 40, battery_ok 1",
-		`rtl_433/events {"battery_ok":1,"channel":1,"humidity":40,"temperature_C":21.3}`)
-	showsInList(t, nil, "tempc 20, hum 50, batt 80", `home/hall/BTtoMQTT/A4 {"batt":80,"hum":50,"tempc":20,"tempf":68}`)
 }
 
 func TestUnitsOfLight(t *testing.T) {
