@@ -136,9 +136,9 @@ test('rules on values', async (t) => {
       'it has a password',
       async () => /password: '?"?(\w+)/.exec(await textOf(page))?.[1],
     )
-    const ofGateway = (await stored()).filter((it) => it.subscribe === 'zigbee2mqtt/#')
+    const ofHome = (await stored()).filter((it) => it.subscribe === '#')
     assert.deepEqual(
-      ofGateway.map((it) => it.is),
+      ofHome.map((it) => it.is),
       ['alarm'],
     )
     const gateway = await join('zigbee', password)
@@ -154,7 +154,7 @@ test('rules on values', async (t) => {
     await showsAll(page, 'Forget…')
     await looksRight(page, 'rule-page')
     await click(page, 'a', 'cellar')
-    await showsAll(page, 'For all devices of its gateway')
+    await showsAll(page, 'For all devices of the home')
     await looksRight(page, 'rule-detector')
     await click(page, 'button', 'Forget…')
     await click(page, 'dialog button', 'Forget')
@@ -172,7 +172,7 @@ test('rules on values', async (t) => {
     await looksRight(page, 'rule-offer')
     await click(page, 'button', 'Alert me for all detectors')
     await page.waitForSelector('.offer', { hidden: true })
-    assert.equal((await stored()).filter((it) => it.subscribe === 'zigbee2mqtt/#').length, 2)
+    assert.equal((await stored()).filter((it) => it.subscribe === '#').length, 2)
   })
 })
 

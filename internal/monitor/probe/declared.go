@@ -13,8 +13,9 @@ type Declarations interface {
 	Read(topic string, payload []byte, wants func(field string) bool) []reading.Reading
 	// Replaces reports whether a declaration beats the guess about an undeclared value.
 	Replaces(*reading.Reading) bool
-	// InPercent reports whether an undeclared level of a battery is known to be in percent.
-	InPercent(*reading.Reading) bool
+	// ListedName returns the name of the device on a topic if its gateway's own list describes it, and otherwise "".
+	// Such a device reports its battery in percent.
+	ListedName(topic string) string
 	// Known returns the current declared values whose fields pass a test. revision changes with the declarations, and
 	// there are no values if it equals after. It is 0 while the broker is still reading them.
 	Known(after uint64, wants func(field string) bool) (all []Known, revision uint64)
@@ -45,7 +46,7 @@ func (p *Probe) distrusts(v *reading.Reading) bool {
 	if p.declarations == nil || !p.hasAnyField() || reading.IsDeclared(v.Field) {
 		return false
 	}
-	mayBeVolts := p.Subscribe == WholeHome && v.IsLowBattery(true) && !v.IsLowBattery(p.declarations.InPercent(v))
+	mayBeVolts := p.Subscribe == WholeHome && v.IsLowBattery(true) && !v.IsLowBattery(p.declarations.ListedName(v.Topic) != "")
 	return mayBeVolts || p.declarations.Replaces(v)
 }
 

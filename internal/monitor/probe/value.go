@@ -271,6 +271,9 @@ func (p *Probe) deviceOf(name string) string {
 	if p.oneDevice != "" {
 		return p.oneDevice
 	}
+	if p.declarations != nil && p.Subscribe == WholeHome {
+		name = cmp.Or(p.declarations.ListedName(name), name)
+	}
 	fixedLevels := func(filter string) string {
 		var levels []string
 		for level := range topic.Levels(filter) {

@@ -2,6 +2,7 @@ package devices
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/reading"
@@ -29,8 +30,11 @@ func (a ruleDeclarations) Replaces(r *reading.Reading) bool {
 	return a.values.index().Replacing(r, a.values.SenderAt(r.Topic)) != nil
 }
 
-func (a ruleDeclarations) InPercent(r *reading.Reading) bool {
-	return a.values.declarations.isZigbee(r.Topic)
+func (a ruleDeclarations) ListedName(topic string) string {
+	if !a.values.declarations.isZigbee(topic) {
+		return ""
+	}
+	return strings.TrimPrefix(topic, zigbeeBase)
 }
 
 func (a ruleDeclarations) TopicOf(field string) string {
