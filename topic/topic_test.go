@@ -306,7 +306,7 @@ func FuzzMatch(f *testing.F) {
 	f.Fuzz(func(t *testing.T, filter, name string) {
 		pf, err := ParseFilter(filter)
 		if err != nil || CheckName(name) != nil || len(filter)+len(name) > 300 {
-			Match(filter, name) // must not panic
+			_ = Match(filter, name) // must not panic
 			return
 		}
 		got := Match(pf.Filter, name)
