@@ -277,6 +277,9 @@ func Mochi(path string) Broker {
 		Path:    path,
 		Command: func(s Setup) ([]string, error) {
 			argv := []string{path, "-listen", s.Addr.String()}
+			if s.Streams {
+				argv = append(argv, "-streams")
+			}
 			if s.TLS != nil {
 				argv = append(argv, "-cert", s.TLS.Cert, "-key", s.TLS.Key)
 			}

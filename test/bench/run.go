@@ -187,8 +187,8 @@ func deliver(ctx context.Context, r *load.Runner, plan load.Plan, t Timing) *loa
 		plan.WarmUp = 0
 		plan.Duration = 0
 		plan.Count = t.Count
-		r.Lossless = true
 	}
+	r.Lossless = true // a busy broker may leave a publisher waiting for seconds
 	return r.Run(ctx, complete(plan, t))
 }
 

@@ -6,8 +6,8 @@ import (
 	"crypto/tls"
 	"flag"
 	"fmt"
-	"io"
 	"log/slog"
+	"math"
 	"os"
 	"os/signal"
 	"syscall"
@@ -28,6 +28,7 @@ func run() error {
 	listen := flag.String("listen", "127.0.0.1:1883", "address to listen on")
 	cert := flag.String("cert", "", "`file` with the certificate; empty: no TLS")
 	key := flag.String("key", "", "`file` with its key")
+	streams := flag.Bool("streams", false, "use large buffers, which suit clients with many messages")
 	version := flag.Bool("version", false, "print the broker's version and exit")
 	flag.Parse()
 	if *version {
@@ -37,7 +38,16 @@ func run() error {
 	stop := make(chan os.Signal, 1)
 	signal.Notify(stop, syscall.SIGTERM, syscall.SIGINT)
 
-	server := mqtt.New(&mqtt.Options{Logger: slog.New(slog.NewTextHandler(io.Discard, nil))})
+	options := &mqtt.Options{
+		Logger:       slog.New(slog.DiscardHandler),
+		Capabilities: mqtt.NewDefaultServerCapabilities(),
+	}
+	options.Capabilities.MaximumInflight = math.MaxUint16
+	if *streams { // the buffers cost memory for each connection
+		options.ClientNetReadBufferSize = 32 << 10
+		options.ClientNetWriteBufferSize = 32 << 10
+	}
+	server := mqtt.New(options)
 	if err := server.AddHook(new(auth.AllowHook), nil); err != nil {
 		return err
 	}
