@@ -3,6 +3,7 @@ package load
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 )
@@ -243,11 +244,13 @@ func (f *flow) grace() time.Duration {
 	return f.plan.Grace
 }
 
-// drain waits for the messages in flight. It gives up if nothing arrives for the grace period.
+// drain waits for the messages in flight. It gives up if nothing arrives for the grace period. Messages that were
+// written off may only be slow, and their number is unknown, so drain then waits until nothing arrives any more.
 func (f *flow) drain() {
+	wroteOff := slices.ContainsFunc(f.pubs, func(p *publisher) bool { return p.off > 0 })
 	before := f.sums()
 	begin := before
-	for f.underway() > 0 && f.clock()-max(f.progressed(), begin.at) < int64(f.grace()) {
+	for (wroteOff || f.underway() > 0) && f.clock()-max(f.progressed(), begin.at) < int64(f.grace()) {
 		time.Sleep(time.Millisecond)
 		if f.clock()-before.at > int64(time.Second) {
 			before = f.interval(PhaseDrain, before)

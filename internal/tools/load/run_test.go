@@ -207,6 +207,20 @@ func TestFaults(t *testing.T) {
 }
 
 // TestReordered: a message that comes before its predecessor is seen.
+func TestSlowMessagesAreNotLost(t *testing.T) {
+	slow := func(b *fake) {
+		b.ack = func(int, *client.Message) error {
+			time.Sleep(100 * time.Millisecond)
+			return nil
+		}
+	}
+	try(t, "load=p2p warm-up=0s duration=3s clients=3", slow, func(r *Result) {
+		if !r.Whole || r.Faults.Lost != 0 {
+			t.Errorf("%d messages count as lost, with %v", r.Faults.Lost, r.Err)
+		}
+	})
+}
+
 func TestReordered(t *testing.T) {
 	p := plan(t, "load=p2p clients=1 count=10 warm-up=0s")
 	f := &flow{bench: &bench{Runner: &Runner{}, plan: p, epoch: time.Now(), main: newRecorder(1, false)}}
