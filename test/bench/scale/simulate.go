@@ -15,12 +15,12 @@ const (
 // Measured costs, in bytes and seconds. They come from docs/reference/benchmarks.md.
 const (
 	sessionBytes    = 1940 // the growth of a node up to its peak, divided by its sessions
-	connectionBytes = 5620
+	connectionBytes = 4221
 	messageBytes    = 303
 	serveMessage    = 67e-6 // all that the busiest node does for it
 	applyMessage    = 6.9e-6
 	applyConnect    = 17.3e-6
-	handshakeTime   = 537e-6
+	handshakeTime   = 1110e-6
 )
 
 // A cell. Node 0 leads.
