@@ -1,9 +1,13 @@
 package serve
 
 import (
+	"cmp"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/internal/parts/devices"
@@ -83,5 +87,49 @@ func TestDeclaredDevices(t *testing.T) {
 		s.matches("Hall", "Smoke is on, which means smoke")
 		s.send(s.dial(0, "hub", client.Options{ClientID: "hub"}), "homeassistant/device/1/config", "", false)
 		s.lists(values{"match": "Hall"}, "")
+	})
+}
+
+func TestTheLineOfADeclaredDevice(t *testing.T) {
+	s := startWithDevices(t, 1)
+	defer s.stop()
+	hub := s.declarer(0, "hub")
+	s.declare(hub, "1", "Hall", `"p": "binary_sensor", "dev_cla": "smoke"`)
+	s.declare(hub, "2", "Attic", `"p": "binary_sensor", "dev_cla": "smoke"`)
+	for _, state := range []string{"online", "offline", "offline", "online", "offline", "online"} {
+		s.send(hub, "devices/hub/Hall/status", state, false)
+		time.Sleep(5 * time.Millisecond) // the history counts milliseconds
+	}
+	answers(s, "device-timeline", values{"device": "Hall"}, "[true false false]", func(l devices.DeviceTimeline) string {
+		var unknown []bool
+		for _, gap := range cmp.Or(l.Line, new(devices.DeviceLine)).Gaps {
+			unknown = append(unknown, gap.Unknown)
+		}
+		return fmt.Sprint(unknown)
+	})
+}
+
+func TestADeclarationBelongsToTheUserWhoHadItsClientThen(t *testing.T) {
+	onBothSites(t, func(t *testing.T, size int) {
+		s := startWithDevices(t, size)
+		defer s.stop()
+		hub := s.declarer(0, "hub")
+		s.declare(hub, "1", "Hall", `"p": "binary_sensor", "dev_cla": "smoke"`)
+		s.send(hub, "devices/hub/Hall", "ON", false)
+		s.leave(hub)
+		s.leave(s.declarer(0, "stranger"))
+		s.lists(values{"match": "hub"}, "user:hub offline alarm")
+		stranger := s.dial(0, "stranger", client.Options{ClientID: "hub"})
+		s.send(stranger, "homeassistant/device/1/config", "", false)
+		s.leave(stranger)
+		s.dial(0, "hub", client.Options{ClientID: "hub"})
+		s.showsValue("user:hub", "Smoke on with 0 points")
+
+		s.stop()
+		for node := range s.nodes { // as after a crash, only the history has the declarations
+			os.Remove(filepath.Join(s.dataOf(node), "declarations.jsonl"))
+		}
+		s.start()
+		s.showsValue("user:hub", "Smoke on with 0 points")
 	})
 }

@@ -55,6 +55,11 @@ func userOf(r *Record) string {
 	return p.User
 }
 
+// Login returns the user in a presence message, and whether the message begins a connection.
+func (r *Record) Login() (user string, isOnline bool) {
+	return userOf(r), bytes.HasPrefix(r.Payload, []byte(`{"state":"online"`))
+}
+
 func (s summary) appendTo(file []byte) []byte {
 	slices.Sort(s)
 	var entries []byte

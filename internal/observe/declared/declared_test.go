@@ -70,6 +70,9 @@ var examples = []struct{ component, declaration, payload, want string }{
 	{"light", `{"stat_t": "hub/state", "schema": "json"}`, `{"state": "OFF"}`, "X=off"},
 	{"lock", `{"stat_t": "hub/state"}`, "LOCKED", "X=locked"},
 	{"climate", `{"curr_temp_t": "hub/state", "temp_unit": "F"}`, "70", "Temperature=70°F"},
+	{"device", `{"stat_t": "hub/state", "cmps": {"co_alarm": {"p": "binary_sensor", "name": "CO"}}}`, "ON", "CO=on alarm"},
+	{"device", `{"stat_t": "hub/state", "cmps": {"co_alarm": {"p": "binary_sensor", "dev_cla": "sound"}}}`, "ON", "Sound=on"},
+	{"device", `{"stat_t": "hub/state", "cmps": {"co_alarm": {"p": "switch", "name": "CO"}}}`, "ON", "CO=on"},
 	{"button", `{"stat_t": "hub/state"}`, "1", ""},
 	{"device", `{"stat_t": "hub/state", "cmps": {"a": {"p": "sensor", "name": "A"}, "removed": {"p": "sensor"}}}`, "1", "A=1"},
 }
@@ -177,6 +180,35 @@ func TestTheLargestOwnerGivesWayAndKeepsItsDetectors(t *testing.T) {
 	x := h.Index()
 	if got := h.read(`{"smoke": true}`); got == "" || h.bytes > 100<<10 || x.IsIncomplete(user("small")) || !x.IsIncomplete(user("hub")) {
 		t.Errorf("got %q with %d bytes, and %v have lost declarations", got, h.bytes, x.incomplete)
+	}
+}
+
+func TestLimitsOfADeclaration(t *testing.T) {
+	h := newHome(1 << 30)
+	padded := smoke + strings.Repeat(" ", maxDeclaration-len(smoke))
+	if err := h.declare("hub", "binary_sensor/x", padded); err != nil {
+		t.Errorf("at the limit: %v", err)
+	}
+	device := func(components int) string {
+		all := map[int]any{}
+		for i := range components {
+			all[i] = map[string]string{"p": "sensor", "stat_t": "hub/state"}
+		}
+		text, _ := json.Marshal(map[string]any{"cmps": all})
+		return string(text)
+	}
+	for _, payload := range []string{padded + " ", device(maxComponents + 1)} {
+		if err := h.declare("hub", "device/y", payload); err != errTooLarge {
+			t.Errorf("above a limit: %v", err)
+		}
+	}
+	err := h.declare("hub", "device/y", device(maxComponents))
+	x := h.Index()
+	if got := len(x.On("hub/state")); err != nil || got != 2*maxOnTopic || !x.IsIncomplete(user("hub")) {
+		t.Errorf("a full topic has %d values, with %v and the marks %v", got, err, x.incomplete)
+	}
+	if !strings.Contains(h.read(`{"smoke": true}`), "Smoke=on alarm") {
+		t.Error("a full topic has lost its detector")
 	}
 }
 

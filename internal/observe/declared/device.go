@@ -116,7 +116,7 @@ func (all Values) Online(entities []*Entity) State {
 	var states, links []State
 	for _, e := range entities {
 		states = append(states, all.Available(e))
-		if e.Component == "binary_sensor" && e.Class == "connectivity" {
+		if e.isLink() {
 			links = append(links, all.state(e))
 		}
 	}
@@ -124,4 +124,20 @@ func (all Values) Online(entities []*Entity) State {
 		return combine(states, On)
 	}
 	return combine(append(links, combine(states, On)), Off)
+}
+
+func (e *Entity) isLink() bool { return e.Component == "binary_sensor" && e.Class == "connectivity" }
+
+// SourcesOfState returns the fields of the values that Online reads.
+func SourcesOfState(entities []*Entity) map[string]bool {
+	fields := map[string]bool{}
+	for _, e := range entities {
+		for _, source := range e.Availability {
+			fields[source.Field] = true
+		}
+		if e.isLink() {
+			fields[e.Field] = true
+		}
+	}
+	return fields
 }

@@ -186,6 +186,10 @@ var sharedOptions = [][]string{
 	{"payload_not_available", "pl_not_avail"},
 }
 
+// alarmObjects has the class of a binary sensor that declares none, by its exact identifier in the topic. Some gateways
+// leave the class out, and a rule for all detectors must not miss these.
+var alarmObjects = map[string]string{"smoke_alarm": "smoke", "co_alarm": "carbon_monoxide", "gas_alarm": "gas"}
+
 // add adds the values of one component. device has the options of a whole device, or is nil.
 func (d *Declaration) add(component, object string, o, device options) {
 	for _, names := range sharedOptions {
@@ -202,6 +206,9 @@ func (d *Declaration) add(component, object string, o, device options) {
 		Minor: o.text("entity_category", "ent_cat") != "" || strings.EqualFold(o.text("enabled_by_default", "en"), "false"),
 	}
 	e.Name = cmp.Or(o.name(), titleOf(e.Class), titleOf(object), "Value")
+	if component == "binary_sensor" && e.Class == "" {
+		e.Class = alarmObjects[strings.ToLower(object)]
+	}
 	e.Expiry = o.seconds("expire_after", "exp_aft")
 	e.OffDelay = o.seconds("off_delay", "off_dly")
 	if digits, err := strconv.ParseUint(o.text("suggested_display_precision", "sug_dsp_prc"), 10, 4); err == nil {

@@ -104,23 +104,28 @@ func (d *declarations) signal() {
 }
 
 // senderOf identifies the owner of a declaration. What a bridge or a sink passes on is of unknown origin.
-func (d *declarations) senderOf(client string) (from current.Sender) {
+func (d *declarations) senderOf(client string, then *logins) (from current.Sender) {
 	if client == "" || strings.HasPrefix(client, "$") {
 		return from
 	}
-	from = current.Sender{Client: client, User: hidden.Get(d.feed.broker).UserOf(client)}
+	user, isKnown := then.userOf(client)
+	if !isKnown {
+		user = hidden.Get(d.feed.broker).UserOf(client)
+	}
+	from = current.Sender{Client: client, User: user}
 	if u := storedUser(d.api.table, from.User); u != nil {
 		from.UserID = u.ID
 	}
 	return from
 }
 
-// put reads a declaration. It must not be called on the way of a message.
-func (d *declarations) put(m *current.Message) error {
+// put reads a declaration. It must not be called on the way of a message. then has the logins at the time of the
+// message, or is nil.
+func (d *declarations) put(m *current.Message, then *logins) error {
 	if m.Client == "" && m.Source != current.Retained {
 		return errNoSender
 	}
-	from := d.senderOf(m.Client)
+	from := d.senderOf(m.Client, then)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	before := d.registry.Revision()
@@ -146,8 +151,8 @@ func (d *declarations) isAdministrator(from current.Sender, topic string) bool {
 }
 
 // hear is like put, but reports an error itself.
-func (d *declarations) hear(m current.Message) {
-	if err := d.put(&m); err != nil {
+func (d *declarations) hear(m current.Message, then *logins) {
+	if err := d.put(&m, then); err != nil {
 		d.reportIgnored(&m, err)
 	}
 }
@@ -173,7 +178,7 @@ func (d *declarations) readInbox() {
 	d.inboxBytes = 0
 	d.inboxMu.Unlock()
 	for _, m := range all {
-		d.hear(m)
+		d.hear(m, nil)
 	}
 }
 
@@ -184,7 +189,7 @@ func (d *declarations) hearRetained(m current.Message) {
 	d.mu.Unlock()
 	if !wasHeard {
 		m.Source = current.Retained
-		d.hear(m)
+		d.hear(m, nil)
 	}
 }
 

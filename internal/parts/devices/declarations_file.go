@@ -2,11 +2,14 @@ package devices
 
 import (
 	"context"
+	"maps"
 	"math"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
+	"github.com/myelin-mqtt/myelin/internal/observe/current"
 	"github.com/myelin-mqtt/myelin/internal/observe/declared"
 )
 
@@ -48,18 +51,54 @@ func (d *declarations) load(file *lineFile[declarationLine]) (from int64) {
 func (d *declarations) replay(ctx context.Context, from int64) {
 	ctx, cancel := context.WithTimeout(ctx, refillTime)
 	defer cancel()
-	q := recorder.Query{Filter: declared.Prefix + "#", From: from, To: math.MaxInt64}
-	err := d.feed.history.Read(ctx, q, func(r *recorder.Record) bool {
-		if declared.IsTopic(r.Topic) && d.feed.keeps(r.Topic) {
-			_ = d.put(new(messageOf(r))) // an error was reported when the message came
-		}
-		return true
-	})
-	if err != nil && ctx.Err() != context.Canceled {
+	if err := d.readHistory(ctx, from); err != nil && ctx.Err() != context.Canceled {
 		d.log.Warn("cannot read all declarations in the history; devices appear when they declare themselves again", "err", err)
 	}
 	d.apply()
 	d.beforeRefill.Store(false)
+}
+
+// readHistory reads the declarations from a time on, each with the user whom its client had then.
+func (d *declarations) readHistory(ctx context.Context, from int64) error {
+	h := d.feed.history
+	q := recorder.Query{Filter: declared.Prefix + "#", From: from, To: math.MaxInt64}
+	presence := recorder.TopicSet{}
+	err := h.Read(ctx, q, func(r *recorder.Record) bool {
+		if declared.IsTopic(r.Topic) {
+			presence[store.PresenceTopic(r.Client)] = true
+		}
+		return true
+	})
+	if err != nil || len(presence) == 0 {
+		return err
+	}
+	then := new(logins)
+	missing := &recorder.Senders{Topics: maps.Clone(presence)}
+	err = h.ReadBack(ctx, recorder.Period{To: time.UnixMilli(from - 1)}, missing, func(r *recorder.Record) bool {
+		then.hear(r)
+		delete(missing.Topics, r.Topic)
+		return len(missing.Topics) > 0
+	})
+	if err != nil {
+		return err
+	}
+	q.Also = &presence
+	return h.Read(ctx, q, func(r *recorder.Record) bool {
+		if presence[r.Topic] {
+			then.hear(r)
+		} else if declared.IsTopic(r.Topic) && d.feed.keeps(r.Topic) {
+			d.hearRecorded(messageOf(r), then)
+		}
+		return true
+	})
+}
+
+// hearRecorded takes a declaration from the history. It reports an error unless this process has done so before.
+func (d *declarations) hearRecorded(m current.Message, then *logins) {
+	isFirstReading := d.beforeRefill.Load() && m.Millis < d.feed.started
+	if err := d.put(&m, then); err != nil && isFirstReading {
+		d.reportIgnored(&m, err)
+	}
 }
 
 // keep applies and stores the changes, until ctx ends.

@@ -34,6 +34,7 @@ import (
 type feed struct {
 	*current.Table
 	declarations *declarations
+	logins       logins
 	broker       *broker.Broker
 	history      *recorder.Store                  // nil without a data directory
 	queue        string                           // the session of the history
@@ -169,7 +170,9 @@ func (f *feed) hear(r *recorder.Record) {
 	switch {
 	case !f.keeps(r.Topic): // after a reload the queue may have messages on other topics
 	case declared.IsTopic(r.Topic):
-		f.declarations.hear(messageOf(r))
+		f.declarations.hear(messageOf(r), &f.logins)
+	case strings.HasPrefix(r.Topic, store.PresencePrefix):
+		f.logins.hear(r)
 	default:
 		f.Add(messageOf(r))
 	}
@@ -177,6 +180,9 @@ func (f *feed) hear(r *recorder.Record) {
 
 // hearLost takes a message for which the queue of the history has no room.
 func (f *feed) hearLost(p *packet.Publish) {
+	if store.IsPresence(p.Topic()) {
+		f.logins.forget(string(p.Topic()))
+	}
 	f.offer(p, store.StampIn(p.Note(), 0, time.Now().UnixMilli()))
 }
 
@@ -320,6 +326,7 @@ func (f *feed) reloaded(c history.Settings) {
 	if slices.Equal(before.Topics, c.Topics) && slices.Equal(before.Except, c.Except) {
 		return
 	}
+	f.logins.clear() // the history may stop keeping presence messages
 	f.adjustBypass()
 	select {
 	case f.reconfigured <- struct{}{}:

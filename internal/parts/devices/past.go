@@ -145,10 +145,12 @@ func (a *API) trace(ctx context.Context, some []*subject, from time.Time) error 
 	}
 	of := newSenders()
 	byKey := map[string]*subject{}
-	var zigbee []*subject
+	var zigbee, declaring []*subject
 	for _, x := range some {
 		if x.source == fromZigbee {
 			zigbee = append(zigbee, x)
+		} else if x.source == fromDeclaration && x.rare.hasAvailability {
+			declaring = append(declaring, x)
 		} else if (x.source == fromUser || x.source == fromClient) && a.recordsPresence() {
 			byKey[x.addPresence(of)] = x
 			x.traced = true
@@ -174,7 +176,7 @@ func (a *API) trace(ctx context.Context, some []*subject, from time.Time) error 
 			return err
 		}
 	}
-	return traceZigbee(ctx, h, zigbee, from)
+	return cmp.Or(traceZigbee(ctx, h, zigbee, from), a.traceDeclared(ctx, h, declaring, from))
 }
 
 // addConnection records the client identifier of a presence message and, if the connection has ended, its period. x may
