@@ -25,7 +25,7 @@ func TestImportWhoseAnswerIsLost(t *testing.T) {
 	w.storeUsers()
 	const file = "user\nlamp\nplug\n"
 	for _, part := range []string{"user\nlamp\n", "user\nfan\n"} { // as if the broker had stopped before it answered
-		if _, err := w.parts.Users.Accounts.Import(t.Context(), accounts.Actor{}, []byte(part), false, false); err != nil {
+		if _, err := w.parts.Users.Accounts.Import(t.Context(), accounts.Actor{}, []byte(part), accounts.ImportOptions{}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -92,6 +92,9 @@ func (a *Authorizer) FormatGrant(grant any) string {
 func (a *Authorizer) ParseGrant(text string) any {
 	parts := strings.Split(text, "\x00")
 	from, rules, _ := strings.Cut(parts[0], " ")
+	if from == superuserName {
+		return Superuser()
+	}
 	grant, _ := ParseGrantWithRoles(from, []byte(rules), parts[1:])
 	return grant
 }

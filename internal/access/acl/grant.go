@@ -27,7 +27,7 @@ type granted struct {
 // Limits for the rules of one client.
 const (
 	maxGranted       = 64 << 10 // bytes
-	maxGrantedRules  = 100
+	maxRoleRules     = 100
 	maxGrantedTopics = 1000
 	maxNamedRoles    = 200
 )
@@ -59,6 +59,16 @@ func ParseGrantWithRoles(from string, text []byte, roles []string) (any, error) 
 	return p, nil
 }
 
+// Superuser returns the rules of a client that may use every topic, also those that begin with $. No filter can say
+// that, so a session stores only a part of these rules, with the name of the policy.
+func Superuser() *Policy {
+	p, _ := ParseGrant(superuserName, []byte(`[{"name": "superuser", "allow": "both", "topics": ["#", "$SYS/#"]}]`)) // it is valid
+	p.rules[0].coversAll = true
+	return p
+}
+
+const superuserName = "is_superuser"
+
 // Roles returns the roles that were named in a client's credentials, if p holds that client's own rules. The broker
 // uses these roles to select quotas.
 func (p *Policy) Roles() []string { return p.named }
@@ -77,8 +87,12 @@ func parseGranted(from string, text []byte, ofRole bool) (*Policy, error) {
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
 		return nil, errors.New("there is text after the list of rules")
 	}
-	if list == nil || len(list) > maxGrantedRules {
-		return nil, fmt.Errorf("expected a list of at most %d rules", maxGrantedRules)
+	maxRules := maxGrantedTopics
+	if ofRole {
+		maxRules = maxRoleRules
+	}
+	if list == nil || len(list) > maxRules {
+		return nil, fmt.Errorf("expected a list of at most %d rules", maxRules)
 	}
 	p := &Policy{Name: from, text: string(text)}
 	topics := 0

@@ -80,7 +80,7 @@ rules:
 
 func TestFaultsOfGrants(t *testing.T) {
 	for text, want := range map[string]string{
-		`null`: "expected a list of at most 100 rules",
+		`null`: "expected a list of at most 1000 rules",
 		`{}`:   "expected a list of rules",
 		`[{}]`: "rule 1: it needs either allow or deny",
 		`[{"allow":"both","deny":"both","topics":["a"]}]`: "rule 1: it needs either allow or deny",

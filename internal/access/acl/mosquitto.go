@@ -115,3 +115,26 @@ func (m *mosquitto) rule(n int, verb, rest string) {
 }
 
 const highest = packet.QoS(2)
+
+// AsYAMLRules converts the rules of a Mosquitto ACL file to rules for a YAML policy that apply under a condition.
+// YAML has no literal %u, and no level with two placeholders. Such a rule is left out if it allows, and covers its
+// whole branch if it denies. narrowed has the lines of these rules.
+func (p *Policy) AsYAMLRules(when string) (all []Rule, narrowed []int) {
+	for _, r := range p.rules {
+		x := r.Rule
+		x.When = when
+		if r.plain {
+			x.When += ` && not ((user + client) matches "[+#]")`
+		}
+		filter := r.Topics[0]
+		if at := namePlaceholders.FindStringIndex(filter); at != nil && (!r.everybody() || r.patterns[0].ambiguous) {
+			narrowed = append(narrowed, r.Line)
+			if r.Allow {
+				continue
+			}
+			x.Topics = []string{filter[:strings.LastIndexByte(filter[:at[0]], '/')+1] + "#"}
+		}
+		all = append(all, x)
+	}
+	return all, narrowed
+}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/access/identity"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -57,12 +58,13 @@ type Rule struct {
 // rule is a Rule that is prepared for decisions.
 type rule struct {
 	Rule
-	label    string     // name and line, for the log and `acl explain`
-	plain    bool       // not for clients with + or # in their user name or client identifier
-	stray    bool       // Mosquitto's `pattern` without a placeholder, after a line `user`
-	ofRole   bool       // it belongs to a stored role, and may use attributes
-	patterns []pattern  // of Topics
-	when     *condition // nil: always
+	label     string     // name and line, for the log and `acl explain`
+	plain     bool       // not for clients with + or # in their user name or client identifier
+	stray     bool       // Mosquitto's `pattern` without a placeholder, after a line `user`
+	coversAll bool       // see Superuser
+	ofRole    bool       // it belongs to a stored role, and may use attributes
+	patterns  []pattern  // of Topics
+	when      *condition // nil: always
 }
 
 // setAction sets the actions that the rule covers. It reports whether word is "publish", "subscribe" or "both".
@@ -260,6 +262,9 @@ func (r *rule) topic(q *Query, w *placeholderValues) mismatch {
 		case q.Retain && !r.Retain:
 			return mismatchRetain
 		}
+		return match
+	}
+	if r.coversAll && !strings.HasPrefix(q.Topic, broker.ForwardPrefix) {
 		return match
 	}
 	return m

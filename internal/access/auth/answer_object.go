@@ -66,6 +66,14 @@ func (o object) text(key string) (value string) {
 	return value
 }
 
+// word returns the value of a key as it is written, but without the quotes of a string. It is "" for null.
+func (o object) word(key string) string {
+	if raw := string(o[key]); raw != "null" && !strings.HasPrefix(raw, `"`) {
+		return raw
+	}
+	return o.text(key)
+}
+
 // checkYes returns an error if an answer that says yes can also be read as a no.
 func checkYes(text []byte) error {
 	o, err := parseObject(text)

@@ -56,12 +56,16 @@ func (s *service) checkEMQX(r *request, done func(answer)) {
 	values["${password}"] = string(r.Password)
 	header := *s.header.Load()
 	s.logins.post(header, s.o.Body.encode(header, values), func(text []byte, err error) {
-		a, err := readEMQXLogin(text, err, time.Now())
+		got, err := parseEMQX(text, err)
+		a, err := readEMQXLogin(got, err, time.Now())
 		if err != nil {
 			done(failure(fmt.Errorf("%s failed: %w", s.logins.name, err)))
 			return
 		}
 		a.why = s.logins.name + " answered with " + a.why
+		if id := got.fields.text("clientid_override"); a.verdict == yes && id != "" && id != r.Client.ID {
+			s.logins.log.Warn("the service's clientid_override is ignored, so the client keeps its identifier", "client", clip(r.Client.ID))
+		}
 		if a.verdict == yes && s.topics != nil {
 			a.grant = client.delegation(r.Client, a.grant)
 		}
@@ -69,9 +73,8 @@ func (s *service) checkEMQX(r *request, done func(answer)) {
 	})
 }
 
-// readEMQXLogin returns the decision in the result of a request.
-func readEMQXLogin(text []byte, err error, now time.Time) (answer, error) {
-	got, err := parseEMQX(text, err)
+// readEMQXLogin returns the decision in the result of parseEMQX.
+func readEMQXLogin(got emqxAnswer, err error, now time.Time) (answer, error) {
 	switch {
 	case err != nil:
 		return answer{}, err

@@ -1,12 +1,13 @@
 package auth
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
-	"strings"
+	"net/url"
+	"strconv"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/access/acl"
@@ -36,6 +37,7 @@ func parseEMQX(text []byte, err error) (emqxAnswer, error) {
 	} else if err != nil {
 		return emqxAnswer{}, err
 	}
+	text = formAsJSON(text)
 	fields, err := parseObject(text)
 	result := fields.text("result")
 	isRefusal := status == http.StatusUnauthorized || status == http.StatusForbidden
@@ -77,72 +79,35 @@ func (a emqxAnswer) expiry(now time.Time) (time.Time, error) {
 	return time.Unix(int64(seconds), 0), nil
 }
 
-const superuserRules = `[{"name": "superuser", "allow": "both", "topics": ["#", "$SYS/#"]}]`
-
 // rules returns the client's own rules, from is_superuser and acl. It returns nil if the answer gives none.
 func (a emqxAnswer) rules() (*acl.Policy, error) {
+	superuser := a.fields.word("is_superuser")
+	if n, _ := strconv.Atoi(superuser); n > 0 || superuser == "true" { // EMQX takes every other value for false
+		return acl.Superuser(), nil
+	}
 	own, err := parseACL(a.fields["acl"])
 	if err != nil {
 		return nil, fmt.Errorf("acl is invalid: %w", err)
 	}
-	switch string(a.fields["is_superuser"]) {
-	case "", "false":
-		return own, nil
-	case "true":
-		return acl.ParseGrant("service", []byte(superuserRules))
-	}
-	return nil, errors.New("is_superuser is not a boolean")
+	return own, nil
 }
 
-// parseACL translates the field acl. It never skips a rule, because that rule may be a denial.
-func parseACL(text json.RawMessage) (*acl.Policy, error) {
-	if text == nil || string(text) == "null" {
-		return nil, nil
+// formAsJSON converts an answer that is a form with a result. It returns any other text unchanged.
+func formAsJSON(text []byte) []byte {
+	if bytes.ContainsAny(text, `{"<`) { // JSON and pages may quote a form
+		return text
 	}
-	list, err := parseObjects(text)
-	if err != nil {
-		return nil, err
+	form, err := url.ParseQuery(string(text))
+	if err != nil || !form.Has("result") {
+		return text
 	}
-	rules := make([]map[string]any, len(list))
-	for i, o := range list {
-		if rules[i], err = translateRule(o); err != nil {
-			return nil, fmt.Errorf("rule %d %w", i+1, err)
+	fields := map[string]string{}
+	for key, values := range form {
+		if len(values) > 1 {
+			return text
 		}
+		fields[key] = values[0]
 	}
-	text, _ = json.Marshal(rules) // strings always encode
-	return acl.ParseGrant("service", text)
-}
-
-var (
-	aclActions      = map[string]string{"publish": "publish", "subscribe": "subscribe", "all": "both"}
-	aclPlaceholders = strings.NewReplacer("${username}", "%u", "${clientid}", "%c")
-)
-
-// translateRule returns a rule of EMQX in the form of acl.ParseGrant.
-func translateRule(o object) (map[string]any, error) {
-	permission := o.text("permission")
-	action := aclActions[o.text("action")]
-	var topics []string
-	if o["topic"] != nil {
-		topics = []string{o.text("topic")}
-	} else if err := json.Unmarshal(o["topics"], &topics); err != nil {
-		return nil, errors.New("needs topic, or a list in topics")
-	}
-	switch {
-	case permission != "allow" && permission != "deny":
-		return nil, errors.New("needs the permission allow or deny")
-	case action == "":
-		return nil, errors.New("needs the action publish, subscribe or all")
-	case len(o) != 3:
-		return nil, errors.New("has more keys than permission, action and either topic or topics")
-	case slices.ContainsFunc(topics, func(t string) bool { return strings.HasPrefix(t, "eq ") }):
-		return nil, errors.New("has a topic that begins with eq")
-	}
-	for i, t := range topics {
-		topics[i] = aclPlaceholders.Replace(t)
-		if strings.Contains(t, "%u") || strings.Contains(t, "%c") || placeholder.MatchString(topics[i]) {
-			return nil, errors.New("has another placeholder than ${username} and ${clientid}")
-		}
-	}
-	return map[string]any{permission: action, "topics": topics}, nil
+	text, _ = json.Marshal(fields) // strings always encode
+	return text
 }

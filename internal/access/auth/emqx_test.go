@@ -49,7 +49,8 @@ func emqxVerdict(status int, body string) verdict {
 	if status != http.StatusOK {
 		err = statusError{code: status, body: body}
 	}
-	a, err := readEMQXLogin([]byte(body), err, time.Unix(1.7e9, 0))
+	got, err := parseEMQX([]byte(body), err)
+	a, err := readEMQXLogin(got, err, time.Unix(1.7e9, 0))
 	if err != nil {
 		return failed
 	}
@@ -70,7 +71,9 @@ func TestEMQXAnswers(t *testing.T) {
 	f(yes, 204, "")
 	f(yes, 200, allow, `{"result":"allow","is_superuser":false,"acl":[],"expire_at":1800000000,"note":1}`)
 	f(undecided, 200, `{"result":"ignore"}`)
-	f(no, 200, deny)
+	f(no, 200, deny, "result=deny", `{"result":"deny","user":"&result=allow&"}`)
+	f(yes, 200, "result=allow", "is_superuser=false&result=allow")
+	f(failed, 200, "result=deny&result=allow", "result=allow&ok=false", "<p>&result=allow&</p>")
 	f(no, 400, deny)
 	f(no, 401, "", "Unauthorized", deny)
 	f(no, 403, `{"error":"x"}`)
@@ -82,13 +85,14 @@ func TestEMQXAnswers(t *testing.T) {
 	f(failed, 429, deny)
 	f(failed, 500, deny)
 	for _, field := range []string{
-		`"ok":false`, `"Allow":false`, `"RESULT":"allow"`, `"is_superuser":"true"`, `"is_superuser":1`, `"expire_at":1600000000`,
+		`"ok":false`, `"Allow":false`, `"RESULT":"allow"`, `"expire_at":1600000000`,
 		`"expire_at":1800000000000`, `"expire_at":"1800000000"`, `"acl":{"pub":["a"]}`, `"acl":[null]`, `"acl":[{"topic":"a"}]`,
 	} {
 		f(failed, 200, `{"result":"allow",`+field+`}`)
 	}
 	for _, rest := range []string{
-		`"eq a"`, `"%u"`, `"%c"`, `"${peerhost}"`, `"a/#/b"`, `1`, `"a","qos":1`, `"a","topics":["b"]`, `"a","permission":"allow"`,
+		`"eq #"`, `"%u"`, `"%c"`, `"${peerhost}"`, `"a/#/b"`, `1`, `"a","qos":1`, `"a","retain":true`, `"a","permission":"allow"`,
+		`"a","qos":[]`, `"a","ipaddr":"10.0.0.0/8"`,
 	} {
 		f(failed, 200, `{"result":"allow","acl":[{"permission":"deny","action":"all","topic":`+rest+`}]}`)
 	}
@@ -97,6 +101,7 @@ func TestEMQXAnswers(t *testing.T) {
 // FuzzEMQXAnswer checks that only a plain yes admits a client.
 func FuzzEMQXAnswer(f *testing.F) {
 	f.Add(200, `{"result":"allow","ok":true,"expire_at":2e9,"acl":[{"permission":"deny","action":"all","topics":["${username}/#"]}]}`)
+	f.Add(200, "result=allow&is_superuser=1")
 	f.Add(403, `{"result":"deny","is_superuser":true}`)
 	f.Fuzz(func(t *testing.T, status int, body string) {
 		if emqxVerdict(status, body) != yes || (status == 204 && body == "") {
@@ -106,7 +111,7 @@ func FuzzEMQXAnswer(f *testing.F) {
 			Result    string
 			Allow, OK json.RawMessage
 		}
-		err := json.Unmarshal([]byte(body), &got)
+		err := json.Unmarshal(formAsJSON([]byte(body)), &got)
 		if err != nil || status != 200 || got.Result != "allow" || string(got.Allow) == "false" || string(got.OK) == "false" {
 			t.Errorf("%d %s admits the client", status, body)
 		}
@@ -126,7 +131,8 @@ func TestNamesStayTextInRequests(t *testing.T) {
 		o.Header = map[string]secret.Value{"content-type": {Text: contentType}}
 		var got strings.Builder
 		g, _ := openWith(t, o, func(r *http.Request) (int, string) {
-			if _, err := io.Copy(&got, r.Body); err != nil || r.Header.Get("Content-Type") != contentType {
+			if _, err := io.Copy(&got, r.Body); err != nil || r.Header.Get("Content-Type") != contentType ||
+				r.Header.Get("Accept") != "application/json" {
 				return 415, ""
 			}
 			return 204, ""
@@ -158,7 +164,7 @@ func TestWhoDecidesATopic(t *testing.T) {
 		})
 		c := admit(t, g, "ada")
 		var got []string
-		for _, name := range []string{"safe", "local", "remote", "ada/c", "$SYS/a"} {
+		for _, name := range []string{"safe", "local", "remote", "ada/c", "$SYS/a", "$thing/up", broker.ForwardPrefix + "a"} {
 			if access(acl.NewAuthorizer(file), broker.AccessRequest{Client: c, Topic: name, Action: broker.Subscribe}) == broker.Allow {
 				got = append(got, name)
 			}
@@ -169,8 +175,16 @@ func TestWhoDecidesATopic(t *testing.T) {
 	}
 	f(`"is_superuser":false`, true, "remote")
 	f(`"is_superuser":false`, false, "local")
-	f(`"is_superuser":true`, true, "local remote ada/c $SYS/a")
-	f(`"is_superuser":true`, false, "local remote ada/c $SYS/a")
+	f(`"is_superuser":true`, true, "local remote ada/c $SYS/a $thing/up")
+	f(`"is_superuser":true`, false, "local remote ada/c $SYS/a $thing/up")
+	for _, value := range []string{`"true"`, `1`, `"1"`, `7`} {
+		f(`"is_superuser":`+value, false, "local remote ada/c $SYS/a $thing/up")
+	}
+	for _, value := range []string{`"false"`, `0`, `"0"`, `""`, `null`, `"TRUE"`, `-1`, `1.0`, `[true]`} {
+		f(`"is_superuser":`+value, false, "local")
+	}
+	many := strings.Repeat(`{"permission":"allow","action":"pub","topic":"remote","qos":"0,1","retain":0},`, 500)
+	f(`"acl":[`+many+`{"id":7,"permission":"allow","action":"sub","topic":"eq ada/c","qos":[2,1,0],"retain":true}]`, false, "local ada/c")
 	f(own, true, "ada/c")
 	f(own, false, "local ada/c")
 }

@@ -28,6 +28,7 @@ const (
 	schemeSHA512                 // Mosquitto's $6$SALT$HASH
 	schemePBKDF2                 // Mosquitto's $7$ITERATIONS$SALT$HASH
 	schemeSCRAM                  // $scram-sha-256$i=…,s=…$STORED KEY$SERVER KEY
+	schemeDigest                 // see digestPrefix
 )
 
 // Cost parameters for new password hashes. Computing one hash takes only 19 MiB and about 20 ms, so that many clients
@@ -68,6 +69,7 @@ type hash struct {
 	memory int // KiB
 	lanes  int
 	scram  scram.Verifier
+	digest *Digest
 }
 
 // matches reports whether the password is correct. Correct and wrong passwords take the same time.
@@ -88,6 +90,8 @@ func (h *hash) matches(password []byte) bool {
 		if is, err = pbkdf2.Key(sha512.New, string(password), h.salt, h.n, len(h.sum)); err != nil {
 			return false
 		}
+	case schemeDigest:
+		is = h.digest.sum(password, h.salt, len(h.sum))
 	case schemeSCRAM:
 		return h.scram.Matches(password)
 	}

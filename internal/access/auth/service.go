@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"maps"
@@ -45,6 +46,11 @@ type ServiceOptions struct {
 	Body, TopicBody Template
 	// Header has further fields for these requests. If a value names a variable, its Text is that variable's content.
 	Header map[string]secret.Value
+}
+
+// GivesTopics reports whether the clients of the service get topics even if its answer to a login has no rules.
+func (o *ServiceOptions) GivesTopics() bool {
+	return o.TopicURL != "" || o.Protocol == supervisorProtocol
 }
 
 // service is the method that asks an HTTP service.
@@ -105,6 +111,7 @@ func (s *service) read() (take func(), err error) {
 			return nil, err
 		}
 	}
+	header["Accept"] = cmp.Or(header["Accept"], "application/json")
 	return func() {
 		s.files = files
 		s.header.Store(&header)

@@ -87,7 +87,7 @@ func (m storedUsers) check(r *request, done func(answer)) {
 // slowHashes parses the given password hashes. It skips the fast hashes that are used for generated passwords.
 func slowHashes(texts ...string) (all []*hash) {
 	for _, text := range texts {
-		if h, err := parseHash(text); err == nil {
+		if h, err := parseStoredHash(text); err == nil {
 			all = append(all, h)
 		}
 	}
@@ -244,7 +244,7 @@ func HashChosen(password []byte) (string, error) {
 
 // Matches reports whether password matches a stored user's hash. It may be slow.
 func Matches(hash string, password []byte) bool {
-	h, err := parseHash(hash)
+	h, err := parseStoredHash(hash)
 	return (err == nil && h.matches(password)) || identity.MatchesFast(hash, password)
 }
 
@@ -256,6 +256,6 @@ func CheckHash(text string) error {
 	if strings.ContainsFunc(text, unicode.IsSpace) {
 		return errors.New("the hash contains a space")
 	}
-	_, err := parseHash(text)
+	_, err := parseStoredHash(text)
 	return err
 }

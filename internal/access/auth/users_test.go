@@ -58,7 +58,7 @@ func TestNewHashes(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, text := range []string{text, v.String()} {
-		h, err := parseHash(text)
+		h, err := parseStoredHash(text)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -36,7 +36,8 @@ func (a *API) Extend(o *api.Options) {
 func (a *API) operations() []api.Operation {
 	const get, post, del = http.MethodGet, http.MethodPost, http.MethodDelete
 	importOp := editorOp(a, "access-import", post, "/access/import",
-		"Add and change the users and roles of a file: an export, a password file or CSV. If a line has a fault, nothing changes.",
+		"Add and change the users and roles of a file: an export, a password file, CSV, or the users of EMQX. "+
+			"If a line has a fault, nothing changes.",
 		importUsers).With(api.Slow)
 	importOp.MaxBody = importLimit
 	return []api.Operation{

@@ -159,7 +159,7 @@ func TestImportFormats(t *testing.T) {
 	} {
 		k := open(t, "")
 		for round, added := range []int{2, 0} {
-			r, err := k.Import(t.Context(), Actor{}, []byte(withHash(text, hash)), false, false)
+			r, err := k.Import(t.Context(), Actor{}, []byte(withHash(text, hash)), ImportOptions{})
 			if err != nil || r.Added != added || r.Changed != 0 {
 				t.Fatalf("%q, round %d: %+v, %v", text, round, r, err)
 			}
@@ -171,14 +171,15 @@ func TestImportFormats(t *testing.T) {
 
 	k := open(t, "")
 	k.must(k.user("gone", "esphome", Fields{}))
-	if r, err := k.Import(t.Context(), Actor{}, []byte(want), true, false); err != nil || r.Removed != 2 || k.export() != want {
+	if r, err := k.Import(t.Context(), Actor{}, []byte(want), ImportOptions{Prune: true}); err != nil || r.Removed != 2 ||
+		k.export() != want {
 		t.Errorf("an export gives %+v, %v:\n%s", r, err, k.export())
 	}
-	r, err := k.Import(t.Context(), Actor{}, []byte("# comment\nlamp:"+hash+"\r\nnew:"+hash+"\n"), false, false)
+	r, err := k.Import(t.Context(), Actor{}, []byte("# comment\nlamp:"+hash+"\r\nnew:"+hash+"\n"), ImportOptions{})
 	if err != nil || r.Added != 1 || r.Unchanged != 1 {
 		t.Errorf("a password file gives %+v, %v", r, err)
 	}
-	r, err = k.Import(t.Context(), Actor{}, []byte("user,password\na,chosen\nb,\n"), false, false)
+	r, err = k.Import(t.Context(), Actor{}, []byte("user,password\na,chosen\nb,\n"), ImportOptions{})
 	k.must(err)
 	if len(r.Passwords) != 1 || !auth.Matches(k.Table().User("b").Password, []byte(r.Passwords[0][1])) ||
 		!auth.Matches(k.Table().User("a").Password, []byte("chosen")) {
@@ -200,7 +201,6 @@ func TestFaultyImportChangesNothing(t *testing.T) {
 		"user,roles\ngood,other\n(monitor),\ngood,\nx,unknown\nfiled,": {3, 4, 5, 6},
 		"user,disabled\na,perhaps\nb,no,extra":                         {2, 3},
 		"user,pasword\na,b":                                            {1},
-		"USER,ATTRIBUTE.SITE\na,b":                                     {1},
 		"# a\n# b\nuser,kind\n,other\n\"":                              {4, 5},
 		"lamp,secret":                                                  {1},
 		"user\na\n\"b":                                                 {3},
@@ -211,7 +211,7 @@ func TestFaultyImportChangesNothing(t *testing.T) {
 		`{"role":"r","rules":[{"allow":"all","topics":["a"]}]}`:        {1},
 		"user\n": nil,
 	} {
-		_, err := k.Import(t.Context(), Actor{}, []byte(text), true, false)
+		_, err := k.Import(t.Context(), Actor{}, []byte(text), ImportOptions{Prune: true})
 		if !errors.Is(err, ErrInvalid) || k.export() != before {
 			t.Fatalf("%q: %v\n%s", text, err, k.export())
 		}
@@ -226,7 +226,7 @@ func TestFaultyImportChangesNothing(t *testing.T) {
 func TestImportOfDynamicSecurityNamesTheCommand(t *testing.T) {
 	k := open(t, "")
 	for _, text := range []string{"{\n\t\"clients\":\t[{\n", `{"defaultACLAccess": {}, "roles": []}`} {
-		_, err := k.Import(t.Context(), Actor{}, []byte(text), false, false)
+		_, err := k.Import(t.Context(), Actor{}, []byte(text), ImportOptions{})
 		if f := fault.Of(err); len(f) != 1 || !strings.Contains(f[0].Hint, "myelin config import dynamic-security.json") {
 			t.Errorf("%q: got %+v, want one fault that suggests config import", text, f)
 		}
@@ -236,7 +236,7 @@ func TestImportOfDynamicSecurityNamesTheCommand(t *testing.T) {
 func TestImportAgain(t *testing.T) {
 	k := open(t, "")
 	load := func(text string) Imported {
-		r, err := k.Import(t.Context(), Actor{}, []byte("user,kind,password,disabled\n"+text), false, false)
+		r, err := k.Import(t.Context(), Actor{}, []byte("user,kind,password,disabled\n"+text), ImportOptions{})
 		k.must(err)
 		return r
 	}
@@ -266,7 +266,7 @@ func TestSessionsOfAnImportedUser(t *testing.T) {
 			t.Errorf("%s: the state is not %v", when, want)
 		}
 	}
-	_, err = k.Import(t.Context(), Actor{}, []byte("ada:"+hash), false, false)
+	_, err = k.Import(t.Context(), Actor{}, []byte("ada:"+hash), ImportOptions{})
 	expect("imported", broker.UserExists, err)
 	_, err = k.NewPassword(t.Context(), Actor{}, "ada", "", true)
 	expect("disabled, with another password", broker.UserDisabled, cmp.Or(err, k.Disable(t.Context(), Actor{}, "ada")))
@@ -277,7 +277,7 @@ func TestSessionsOfAnImportedUser(t *testing.T) {
 func TestImportFitsTheMemory(t *testing.T) {
 	k := open(t, "")
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(64 << 20))
-	_, err := k.Import(t.Context(), Actor{}, []byte("user\n"+strings.Repeat("a\r", 20_000)), false, false)
+	_, err := k.Import(t.Context(), Actor{}, []byte("user\n"+strings.Repeat("a\r", 20_000)), ImportOptions{})
 	if !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), "at most 16384 lines") {
 		t.Errorf("got %.100v", err)
 	}
@@ -287,6 +287,7 @@ func FuzzImport(f *testing.F) {
 	for _, text := range []string{"user;roles\na;b c", "sep=\"\na", "a:$6$b", `{"user":"a","attributes":{"b":"c"}}`} {
 		f.Add([]byte(text))
 	}
+	f.Add([]byte(`[{"user_id": "a", "password_hash": "00", "salt": null, "is_superuser": true}]`))
 	f.Fuzz(func(t *testing.T, text []byte) {
 		parseImport(text, func(x *item) {
 			if x.line < 1 {

@@ -35,7 +35,11 @@ func ImportLimit() (size, lines int) {
 func checkSize(text []byte) error {
 	size, lines := ImportLimit()
 	n := 0
-	for range bytes.FieldsFuncSeq(text, func(r rune) bool { return r == '\n' || r == '\r' }) {
+	separates := func(r rune) bool { return r == '\n' || r == '\r' }
+	if isList(text) { // an entry counts as a line
+		separates = func(r rune) bool { return r == '{' }
+	}
+	for range bytes.FieldsFuncSeq(text, separates) {
 		n++
 		if n > lines || len(text) > size {
 			return refuse(ErrInvalid, "import it in parts, without --prune",
@@ -50,17 +54,20 @@ const maxChosen = 500
 
 // importFile is what a first reading has found in a file.
 type importFile struct {
-	text   []byte
-	export bool
-	roles  []*item
-	users  int
-	chosen int // passwords in plain text
-	faults fault.Faults
+	text        []byte
+	method      hashMethod
+	export      bool
+	roles       []*item
+	users       int
+	chosen      int // passwords in plain text
+	sums        int // cells in the column password_hash
+	lacksMethod bool
+	faults      fault.Faults
 }
 
 // surveyImport reads a file without keeping its users, and without hashing a password.
-func surveyImport(text []byte) *importFile {
-	f := &importFile{text: text}
+func surveyImport(text []byte, method hashMethod) *importFile {
+	f := &importFile{text: text, method: method}
 	export, faults := parseImport(text, f.count)
 	f.export = export
 	f.faults = append(faults, f.faults...)
@@ -73,6 +80,12 @@ func (f *importFile) count(x *item) {
 		return
 	}
 	f.users++
+	if x.sum != "" {
+		f.sums++
+	}
+	if err := f.method.convert(x); err == errNoMethod { // the second reading reports the other errors
+		f.lacksMethod = true
+	}
 	if x.chosen == "" {
 		return
 	}
@@ -83,10 +96,28 @@ func (f *importFile) count(x *item) {
 	}
 }
 
+// check returns an error for what is wrong with the file as a whole.
+func (f *importFile) check() error {
+	switch {
+	case f.users+len(f.roles)+len(f.faults) == 0:
+		return refuse(ErrInvalid, "is it the right file?", "the file has no users and no roles")
+	case f.lacksMethod:
+		return refuse(ErrInvalid, hashHint, "%w", errNoMethod)
+	case f.method.name != "" && f.sums+len(f.faults) == 0:
+		return refuse(ErrInvalid, "leave --hash out; if the column password has hashes, call it password_hash",
+			"the file has no password_hash")
+	case f.chosen > maxChosen:
+		f.faults.Sort()
+		return invalid(f.faults.Err())
+	}
+	return nil
+}
+
 // item is a role or a user of a file that is imported.
 type item struct {
-	line int
-	name string
+	line  int
+	entry int // its number in a JSON list, which may have a single line; else 0
+	name  string
 
 	rules []byte // nil unless it is a role
 
@@ -96,6 +127,22 @@ type item struct {
 	kindGivesRole bool
 	chosen        string // a password
 	hash, oldHash string
+	isRecased     bool // the name of an attribute was changed to lower case
+	emqxFields
+}
+
+func (x *item) fault(what, hint string) fault.Fault {
+	if x.entry > 0 {
+		what = fmt.Sprintf("entry %d: %s", x.entry, what)
+	}
+	return atLine(x.line, what, hint)
+}
+
+// ImportOptions say how a file is imported.
+type ImportOptions struct {
+	Hash   string // the method of the hashes in a file of EMQX, see hashHint
+	Prune  bool   // remove the users that the file lacks and, for an export, also such roles
+	DryRun bool
 }
 
 // Imported is the result of an import.
@@ -117,23 +164,19 @@ type importer struct {
 	needTLS bool           // a new user keeps its password, and the file does not say whether it uses TLS
 }
 
-// Import adds and updates the users and roles in text, which is an export, a password file or a CSV table. If prune is
-// set, it removes the users that are missing from the file and, for an export, the missing roles too. Nothing changes
-// if dry is set or any line has an error.
-func (s *Service) Import(ctx context.Context, by Actor, text []byte, prune, dry bool) (result Imported, err error) {
-	if err := checkSize(text); err != nil {
+// Import adds and updates the users and roles in text, which is an export, a password file, a CSV table or a JSON list.
+// Nothing changes if any line has an error.
+func (s *Service) Import(ctx context.Context, by Actor, text []byte, o ImportOptions) (result Imported, err error) {
+	method, err := parseHashMethod(o.Hash)
+	if err := cmp.Or(err, checkSize(text)); err != nil {
 		return result, err
 	}
-	file := surveyImport(text)
+	file := surveyImport(text, method)
+	if err := file.check(); err != nil {
+		return result, err
+	}
 	items := file.users + len(file.roles)
-	if items+len(file.faults) == 0 {
-		return result, refuse(ErrInvalid, "is it the right file?", "the file has no users and no roles")
-	}
-	if file.chosen > maxChosen {
-		file.faults.Sort()
-		return result, invalid(file.faults.Err())
-	}
-	err = s.change(ctx, by, dry, func(d *draft) error {
+	err = s.change(ctx, by, o.DryRun, func(d *draft) error {
 		m := &importer{draft: d, seen: make(map[string]int, items)}
 		d.steps = make([]step, 0, items+len(Kinds()))
 		all := m.takeAll(ctx, file)
@@ -147,11 +190,11 @@ func (s *Service) Import(ctx context.Context, by Actor, text []byte, prune, dry 
 		if m.needTLS && s.o.NeedsPlainMark {
 			m.Warnings = append(m.Warnings, needTLSHint)
 		}
-		if prune {
+		if o.Prune {
 			m.prune(file.export)
 		}
 		result = m.Imported
-		if dry {
+		if o.DryRun {
 			result.Passwords = nil
 			result.Batch = ""
 			result.After = d.outlook()
@@ -169,8 +212,12 @@ func (m *importer) takeAll(ctx context.Context, file *importFile) fault.Faults {
 		if faults.Enough() || ctx.Err() != nil {
 			return
 		}
-		for _, f := range fault.Of(m.take(x)) {
-			faults = append(faults, atLine(x.line, f.What, f.Hint))
+		err := file.method.convert(x)
+		if err == nil {
+			err = m.take(x)
+		}
+		for _, f := range fault.Of(err) {
+			faults = append(faults, x.fault(f.What, f.Hint))
 		}
 	}
 	for _, role := range file.roles {
@@ -237,8 +284,24 @@ const leftOutHint = "removed users were left out; to get one back, run `myelin c
 const needTLSHint = "new users can connect only with TLS; for a device without it, run `myelin ctl user set NAME --plain`; " +
 	"for many, import a CSV file with the columns user and plain"
 
+const recasedHint = "the titles have capitals, so the names of attributes were changed to lower case; " +
+	"a title that begins with attribute. in lower case keeps its spelling"
+
+// warn adds a warning once.
+func (m *importer) warn(text string) {
+	if !slices.Contains(m.Warnings, text) {
+		m.Warnings = append(m.Warnings, text)
+	}
+}
+
 func (m *importer) takeUser(x *item) error {
 	old := m.User(x.name)
+	if err := m.takeEMQX(x, old); err != nil {
+		return err
+	}
+	if x.isRecased {
+		m.warn(recasedHint)
+	}
 	u := &identity.User{Name: x.name, Profile: new(identity.Profile)}
 	if old != nil {
 		u = old.Clone()
@@ -252,7 +315,7 @@ func (m *importer) takeUser(x *item) error {
 	}
 	if x.kindGivesRole {
 		if old == nil && x.kind == "" && len(u.Roles) == 0 {
-			x.kind = "other"
+			x.kind = usualKind
 		}
 		if err := giveKind(u, x.kind); err != nil {
 			return err
@@ -296,6 +359,7 @@ func (m *importer) setPassword(u *identity.User, x *item) (err error) {
 	case x.hash != "":
 		u.Password = x.hash
 		u.OldPassword = x.oldHash
+		m.hasDigests = m.hasDigests || auth.IsDigest(x.hash) || auth.IsDigest(x.oldHash)
 		if err = auth.CheckHash(x.hash); err == nil && x.oldHash != "" {
 			err = auth.CheckHash(x.oldHash)
 		}

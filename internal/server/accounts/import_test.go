@@ -25,7 +25,7 @@ func TestOldExportNamesWhomItLetsIn(t *testing.T) {
 	k.Replaced(k.Table().User("renewed"))
 	k.endOldPasswords(ctx)
 	for _, dry := range []bool{true, false} {
-		r, err := k.Import(ctx, Actor{}, []byte(export.String()), false, dry)
+		r, err := k.Import(ctx, Actor{}, []byte(export.String()), ImportOptions{DryRun: dry})
 		k.must(err)
 		if want := []string{"certified", "renewed"}; !slices.Equal(r.Reopened, want) {
 			t.Errorf("dry run %t: got %v, want %v", dry, r.Reopened, want)
@@ -38,7 +38,7 @@ func TestImportLeavesRemovedUsersOut(t *testing.T) {
 	k := open(t, "")
 	ctx := t.Context()
 	load := func(into kept, text string) Imported {
-		r, err := into.Import(ctx, Actor{}, []byte(text), false, false)
+		r, err := into.Import(ctx, Actor{}, []byte(text), ImportOptions{})
 		k.must(err)
 		return r
 	}
@@ -77,7 +77,7 @@ func TestTooManyPasswordsAreRefusedAtOnce(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	_, err := open(t, "").Import(ctx, Actor{}, file, false, false)
+	_, err := open(t, "").Import(ctx, Actor{}, file, ImportOptions{})
 	if !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), "too many passwords") {
 		t.Errorf("got %v, want a refusal for too many passwords", err)
 	}
@@ -93,7 +93,7 @@ func TestImportWarnsThatOldPasswordsNeedTLS(t *testing.T) {
 	} {
 		for _, marked := range []bool{true, false} {
 			k.o.NeedsPlainMark = marked
-			r, err := k.Import(t.Context(), Actor{}, []byte(file), false, true)
+			r, err := k.Import(t.Context(), Actor{}, []byte(file), ImportOptions{DryRun: true})
 			k.must(err)
 			if want := warns && marked; strings.Contains(fmt.Sprint(r.Warnings), "--plain") != want {
 				t.Errorf("%q: got %q, want a warning: %t", file, r.Warnings, want)

@@ -19,6 +19,9 @@ import (
 // items of a large file are never in memory together.
 func parseImport(text []byte, take func(*item)) (export bool, faults fault.Faults) {
 	text = bytes.TrimPrefix(text, []byte("\ufeff"))
+	if isList(text) {
+		return false, parseList(text, take)
+	}
 	for l := range bytes.Lines(text) {
 		switch l = bytes.TrimSpace(l); {
 		case len(l) == 0 || l[0] == '#':
@@ -151,7 +154,7 @@ func parseTable(text []byte, take func(*item)) (faults fault.Faults) {
 			skip = false
 		case columns == nil:
 			if columns, err = parseTitles(row); err != nil {
-				return fault.Faults{atLine(n, err.Error(), titlesHint)}
+				return fault.Faults{atLine(n, err.Error(), "the first row names the columns: "+knownTitles)}
 			}
 		default:
 			x := item{line: n, kindGivesRole: true}
@@ -165,13 +168,19 @@ func parseTable(text []byte, take func(*item)) (faults fault.Faults) {
 	return faults
 }
 
-const titlesHint = "the first row names the columns: user, and any of password, hash, kind, roles, client_id, plain, disabled, " +
-	"attribute.NAME, and notes, which is ignored"
+const knownTitles = "user, and any of password, hash, kind, roles, client_id, plain, disabled, attribute.NAME, and notes, " +
+	"which is ignored; a file of EMQX has user_id, is_superuser, and either password, or password_hash and salt"
 
-// column is the normalized title of a CSV column. It is "NAME=" for an attribute, and empty for an untitled column.
-type column string
+var columnNames = strings.Fields("user password hash kind roles clientid plain disabled passwordhash salt issuperuser")
+
+// column is a column of a table.
+type column struct {
+	title string // as it is written
+	name  string // the normalized title: "NAME=" for an attribute, and empty for an untitled column
+}
 
 func parseTitles(row []string) (columns []column, err error) {
+	has := map[string]bool{}
 	for _, title := range row {
 		title = strings.TrimSpace(title)
 		c := strings.NewReplacer("_", "", "-", "", " ", "").Replace(strings.ToLower(title))
@@ -181,25 +190,25 @@ func parseTitles(row []string) (columns []column, err error) {
 			if identity.CheckName("an attribute", name) != nil {
 				return nil, identity.CheckName("an attribute", name)
 			}
-			if before != "attribute" && name != strings.ToLower(name) { // a spreadsheet may have changed the case
-				return nil, fmt.Errorf("the case of an attribute's name matters: write attribute.%s or attribute.%s",
-					strings.ToLower(name), name)
+			if before != "attribute" { // a spreadsheet has changed the case
+				c = strings.ToLower(c)
 			}
 		case slices.Contains(strings.Fields("note notes remark remarks comment comments description"), c):
 			c = "notes"
-		case c == "name" || c == "username":
+		case c == "name" || c == "username" || c == "userid":
 			c = "user"
 		case c == "role":
 			c = "roles"
-		case c != "" && !slices.Contains(strings.Fields("user password hash kind roles clientid plain disabled"), c):
+		case c != "" && !slices.Contains(columnNames, c):
 			return nil, fmt.Errorf("column %d has an unknown title", len(columns)+1) // it may be a password
 		}
-		if c != "" && c != "notes" && slices.Contains(columns, column(c)) {
+		if c != "" && c != "notes" && has[c] {
 			return nil, fmt.Errorf("there are two columns %s", fault.Quote(title))
 		}
-		columns = append(columns, column(c))
+		has[c] = true
+		columns = append(columns, column{title, c})
 	}
-	if !slices.Contains(columns, "user") {
+	if !has["user"] {
 		return nil, errors.New("there is no column user")
 	}
 	return columns, nil
@@ -216,40 +225,60 @@ func (x *item) fill(columns []column, row []string) (err error) {
 		if i < len(row) {
 			raw = row[i]
 		}
-		switch cell := strings.TrimSpace(raw); c {
-		case "":
-			if cell != "" {
-				err = fmt.Errorf("column %d has a value, but no title", i+1)
-			}
-		case "notes":
-		case "user":
-			x.name = cell
-			if cell == "" {
-				err = errors.New("the column user is empty")
-			}
-		case "password":
-			x.chosen = raw
-			if raw != cell {
-				err = errors.New("the password begins or ends with a space")
-			}
-		case "hash":
-			x.hash = cell
-		case "kind":
-			x.kind = cell
-		case "roles":
-			x.Roles = []string{cell}
-		case "clientid":
-			x.ClientID = &cell
-		case "plain":
-			x.Plain, err = parseSwitch(c, cell)
-		case "disabled":
-			x.Disabled, err = parseSwitch(c, cell)
-		default:
-			x.Attributes = append(x.Attributes, string(c)+cell)
-		}
+		err = x.setCell(c, i+1, raw)
 	}
 	if err == nil && x.hash != "" && x.chosen != "" {
 		err = errors.New("the user has both a password and a hash")
+	}
+	return err
+}
+
+// roundedNumber matches what a spreadsheet makes of a long row of digits, such as a serial number.
+var roundedNumber = regexp.MustCompile(`^\d([.,]\d+)?E\+\d\d+$`)
+
+// setCell takes the cell of the column c, which has the given number.
+func (x *item) setCell(c column, number int, raw string) (err error) {
+	cell := strings.TrimSpace(raw)
+	switch {
+	case c.name == "notes":
+		return nil
+	case c.name == "" && cell != "":
+		return fmt.Errorf("column %d has a value, but no title", number)
+	case c.name == "user" && cell == "":
+		return errors.New("the column user is empty")
+	case (c.name == "password" || c.name == "salt") && raw != cell:
+		return fmt.Errorf("the %s begins or ends with a space", c.name)
+	case strings.Contains(cell, "E+") && roundedNumber.MatchString(cell):
+		return fmt.Errorf("a spreadsheet has rounded the number in the column %s; open the original with that column as text", c.title)
+	}
+	switch c.name {
+	case "":
+	case "user":
+		x.name = cell
+		x.isFromEMQX = strings.HasSuffix(strings.ToLower(c.title), "id")
+	case "password":
+		x.chosen = cell
+	case "hash":
+		x.hash = cell
+	case "passwordhash":
+		x.sum = cell
+	case "salt":
+		x.salt = new(cell)
+	case "issuperuser":
+		x.superuser, err = parseSwitch(c, cell)
+	case "kind":
+		x.kind = cell
+	case "roles":
+		x.Roles = []string{cell}
+	case "clientid":
+		x.ClientID = new(cell)
+	case "plain":
+		x.Plain, err = parseSwitch(c, cell)
+	case "disabled":
+		x.Disabled, err = parseSwitch(c, cell)
+	default:
+		x.Attributes = append(x.Attributes, c.name+cell)
+		x.isRecased = x.isRecased || !strings.HasSuffix(c.title, strings.TrimSuffix(c.name, "="))
 	}
 	return err
 }
@@ -263,5 +292,5 @@ func parseSwitch(c column, cell string) (*bool, error) {
 	case "no", "false", "0":
 		return new(false), nil
 	}
-	return nil, fmt.Errorf("%s is %s, and not yes or no", c, fault.Quote(cell))
+	return nil, fmt.Errorf("%s is %s, and not yes or no", c.title, fault.Quote(cell))
 }

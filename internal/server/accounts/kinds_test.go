@@ -94,7 +94,7 @@ func TestFormerRolesAreRenewedUnlessEdited(t *testing.T) {
 		`{"allow":"subscribe","topics":["cmnd/%u/#","cmnd/%u_fb/#","cmnd/tasmotas/#"]}]}
 {"user":"Porch.1","roles":["esphome"],"kind":"esphome"}
 {"user":"lamp","roles":["tasmota"],"kind":"tasmota"}`
-	_, err := k.Import(t.Context(), Actor{}, []byte(former), false, false)
+	_, err := k.Import(t.Context(), Actor{}, []byte(former), ImportOptions{})
 	k.must(err)
 	k.may("lamp subscribe cmnd/tasmota:lamp_fb/# no", "Porch.1 publish Porch.1/status yes")
 	_, err = k.NewPassword(t.Context(), Actor{}, "lamp", "", false)
@@ -166,7 +166,7 @@ func TestZigbee2MQTTChecksAvailability(t *testing.T) {
 func TestReleasedNamesGetANote(t *testing.T) {
 	k := open(t, "")
 	k.must(cmp.Or(k.user("Porch", "esphome", Fields{}), k.user("1", "tasmota", Fields{}), k.user("porch", "esphome", Fields{})))
-	_, err := k.Import(t.Context(), Actor{}, []byte("user,kind\nShed.1,esphome\n"), false, false)
+	_, err := k.Import(t.Context(), Actor{}, []byte("user,kind\nShed.1,esphome\n"), ImportOptions{})
 	k.must(err)
 	for name, want := range map[string]bool{"Porch": true, "1": true, "Shed.1": true, "porch": false} {
 		if notes := k.settings(name).Notes; strings.Contains(fmt.Sprint(notes), "cannot use the name") != want {

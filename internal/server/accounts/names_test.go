@@ -40,7 +40,7 @@ func TestNoNameWidensARule(t *testing.T) {
 	k.may("a4:cf:12:0b:33:7e publish devices/a4:cf:12:0b:33:7e/state yes", "%c publish devices/%c/state yes")
 
 	copied := open(t, "")
-	_, err := copied.Import(t.Context(), Actor{}, []byte(k.export()), false, false)
+	_, err := copied.Import(t.Context(), Actor{}, []byte(k.export()), ImportOptions{})
 	if err != nil || copied.export() != k.export() {
 		t.Errorf("an import of the export gives %v:\n%s", err, copied.export())
 	}

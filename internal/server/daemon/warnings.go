@@ -18,7 +18,7 @@ import (
 // the warnings are also logged at startup and at each reload.
 func Warnings(c config.Config, parts []part.Part) fault.Faults {
 	rules, _ := loadRules(c) // Check has reported the errors
-	all := slices.Concat(emptyFile(c), openListeners(c), doubtfulRules(c, rules))
+	all := slices.Concat(emptyFile(c), openListeners(c), doubtfulRules(c, rules), serviceWithoutTopics(c))
 	for _, p := range parts {
 		if p.Warnings != nil {
 			all = append(all, p.Warnings(c)...)
@@ -48,6 +48,19 @@ func openListeners(c config.Config) (all fault.Faults) {
 		}
 	}
 	return all
+}
+
+// serviceWithoutTopics returns a warning if a service admits clients, and no setting gives them a topic.
+func serviceWithoutTopics(c config.Config) fault.Faults {
+	if !c.StoredUsers || c.Authorization.Policy != "" || !c.UsesMethod(auth.Service) || c.Authentication.Service.GivesTopics() {
+		return nil
+	}
+	return fault.Faults{{
+		Where: c.Source.File,
+		What:  "the service of auth_http decides only logins, so its clients may use no topic unless its answer has rules for them",
+		Hint: "name a file in authorization.policy with a rule such as `rules: [{allow: both, topics: [\"devices/%u/#\"]}]`, " +
+			"which also applies to stored users; `rules: []` ends this warning",
+	}}
 }
 
 // doubtfulRules returns a warning for each deny rule in p that seems to match nothing. p may be nil.

@@ -173,6 +173,36 @@ func TestCatalogNeedsAllNodesOnlyForItsFormat(t *testing.T) {
 	})
 }
 
+// nodeWithoutDigests is the network of a node that has the catalog, but cannot check a hash of EMQX.
+type nodeWithoutDigests struct{ Network }
+
+func (n nodeWithoutDigests) Handle(kind string, handler func([]byte) ([]byte, error)) error {
+	if kind == "format" {
+		handler = func([]byte) ([]byte, error) { return []byte{digestFormat - 1}, nil }
+	}
+	return n.Network.Handle(kind, handler)
+}
+
+func TestDigestsWaitForAnOldNode(t *testing.T) {
+	withOldNodes(t, true, func(t *testing.T, a, b, c *testNode) {
+		c.wrap = func(n Network) Network { return nodeWithoutDigests{n} }
+		for _, n := range []*testNode{a, b, c} {
+			n.crash()
+			n.old = false
+			n.must(n.start())
+		}
+		change := store.Change{Edits: []store.Edit{{Key: "a", Value: []byte("b")}}, HasDigests: true}
+		if _, err := a.Catalog().Change(t.Context(), change); err == nil || !strings.Contains(err.Error(), "hash of EMQX") {
+			t.Errorf("with an old node: %v", err)
+		}
+		c.crash()
+		c.wrap = nil
+		c.must(c.start())
+		_, err := a.Catalog().Change(t.Context(), change)
+		a.must(err)
+	})
+}
+
 func TestForwardsWaitForAnOldNode(t *testing.T) {
 	withOldNodes(t, true, func(t *testing.T, a, b, c *testNode) {
 		for _, n := range []*testNode{a, b, c} {

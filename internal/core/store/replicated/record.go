@@ -34,7 +34,8 @@ const (
 	retainFormat      = 11 // properties count towards the limit on retained bytes
 	partFormat        = 12 // see parts.go
 	keepExpiredFormat = 12 // the queue of a history keeps expired messages
-	format            = partFormat
+	digestFormat      = 13 // see store.Change.HasDigests
+	format            = digestFormat
 	frameFormat       = 1 // of relayed messages
 )
 
