@@ -41,7 +41,7 @@ func (c *conversion) anonymous(l *listener) bool {
 	return implicit
 }
 
-// access translates the authentication and access rules of a listener.
+// access translates the authentication of a listener.
 func (c *conversion) access(l *listener) *obstacle {
 	s, o := c.securityFor(l)
 	if o != nil {
@@ -75,32 +75,6 @@ func (c *conversion) access(l *listener) *obstacle {
 	case !anonymous:
 		return &obstacle{l.at, "Mosquitto accepts no client on it, because there is neither a password_file nor `allow_anonymous true`. " +
 			"Set in `authentication` who may connect"}
-	}
-	return c.rules(l, s["acl_file"])
-}
-
-// rules translates a listener's acl_file line. Myelin supports only one rules file, so a second, different file is an
-// obstacle.
-func (c *conversion) rules(l *listener, at line) *obstacle {
-	if at.key == "" {
-		return nil
-	}
-	file := scalar(c.file(at))
-	before, other := c.settings["authorization.policy"]
-	if other && before.value != file {
-		return &obstacle{at, "Myelin has only one file of access rules, " + before.value + ". A policy can have rules for single " +
-			"listeners, with `when: listener == ...` (docs/tasks/authorization.md)"}
-	}
-	if !other {
-		if c.empty(at) {
-			c.note(at, "Myelin does not start with an empty file: write a comment into it to deny everything")
-		}
-		if c.implicit(l) && c.perListener {
-			c.note(at, "Mosquitto ignores this line without a `listener`; Myelin does not")
-		}
-		c.set("authorization.policy", file, at)
-		c.set("authorization.format", "mosquitto", at)
-		c.set("authorization.subscribe", "filter", at)
 	}
 	return nil
 }
@@ -139,10 +113,6 @@ func (c *conversion) finishShared() {
 		s := l.applied
 		c.noteEach(s, "Go's TLS has no pre-shared keys. Give clients certificates (docs/tasks/tls.md)", "psk_file")
 		c.noteEach(s, ownIdentifiers, "auto_id_prefix")
-		if file, ok := c.settings["authorization.policy"]; ok && s["acl_file"].key == "" {
-			c.note(l.at, "access rules apply to all listeners: those of %s apply to this one, too, and deny what they do not allow. "+
-				"To keep it open, write a policy with `when: listener == ...` (docs/tasks/authorization.md)", file.value)
-		}
 		z, ok := s["allow_zero_length_clientid"]
 		if !ok {
 			continue

@@ -117,8 +117,6 @@ func (c *conversion) keepDynamic() {
 			"(docs/tasks/authorization.md)"})
 		return true
 	})
-	delete(c.settings, "authorization.policy")
-	delete(c.settings, "authorization.format")
 }
 
 // finishDynamic converts the dynamic security file, and returns the additional files to write next to the

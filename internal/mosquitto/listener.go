@@ -95,8 +95,8 @@ func (l *listener) addresses() []string {
 	})
 }
 
-// finishListeners translates the listeners, when all lines have been read.
-func (c *conversion) finishListeners(all []*listener) {
+// finishListeners translates the listeners, when all lines have been read. It returns the files that they need.
+func (c *conversion) finishListeners(all []*listener, o Options) (files []File) {
 	for _, l := range all {
 		if o := c.listener(l); o != nil {
 			c.leaveOut(l, o)
@@ -107,9 +107,11 @@ func (c *conversion) finishListeners(all []*listener) {
 	c.keepDynamic()
 	if len(c.open) > 0 {
 		c.joinFamilies()
+		files = c.finishRules(o)
 		c.finishMethods()
 		c.finishShared()
 	}
+	return files
 }
 
 func (c *conversion) leaveOut(l *listener, o *obstacle) {
@@ -131,7 +133,7 @@ func (c *conversion) joinFamilies() {
 			continue
 		}
 		twin := kept[i]
-		if l.webSocket() != twin.webSocket() ||
+		if l.webSocket() != twin.webSocket() || c.rulesFile(l) != c.rulesFile(twin) ||
 			!slices.Equal(l.methods, twin.methods) || !slices.Equal(l.access, twin.access) || !slices.Equal(l.tls, twin.tls) {
 			c.note(l.at, "it is left out: a port can have only one listener for IPv4 and IPv6, and that of %s has other settings",
 				twin.at.where())

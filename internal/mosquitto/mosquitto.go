@@ -1,13 +1,15 @@
 // Package mosquitto translates the configuration of Eclipse Mosquitto into a configuration file of this program. The
 // result never accepts a client, and never permits an action, that Mosquitto refuses with the same file.
 //
-// The package reads the configuration with its included files, the authorities in `cafile` and the file of dynamic
-// security. It writes nothing. It knows Myelin's settings by name, and does not check the result. It reads files like
+// The package reads the configuration with its included files, the authorities in `cafile`, and the files of rules
+// and of dynamic security.
+//
+// It writes nothing. It knows Myelin's settings by name, and does not check the result. It reads files like
 // Mosquitto 2.0.11 and 2.1.2, and takes the stricter reading where they differ. test/interop compares the result with
 // version 2.0.
 //
 // Start with Import here. Then see read.go (lines), options.go (what Mosquitto accepts), sections.go (what a line
-// belongs to), listener.go, access.go, plugin.go, dynamic.go, bridge.go, settings.go and write.go.
+// belongs to), listener.go, access.go, rules.go, plugin.go, dynamic.go, bridge.go, settings.go and write.go.
 package mosquitto
 
 import (
@@ -127,14 +129,14 @@ func translate(file string, lines []line, o Options) (Result, error) {
 	if len(c.faults) > 0 {
 		return Result{Lines: c.lines}, &RefusedError{c.faults}
 	}
-	c.finishListeners(all)
+	rules := c.finishListeners(all, o)
 	files, err := c.finishDynamic(o)
 	if err != nil {
 		return Result{}, err
 	}
 	c.finishSettings(o)
 	slices.SortStableFunc(c.notes, func(a, b Note) int { return a.order - b.order })
-	r := Result{Files: append(files, passwords...), Lines: c.lines, Notes: c.notes}
+	r := Result{Files: slices.Concat(files, rules, passwords), Lines: c.lines, Notes: c.notes}
 	if len(c.open) == 0 {
 		return r, ErrClosed
 	}

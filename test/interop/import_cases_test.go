@@ -229,6 +229,12 @@ func importedRules() []importCase {
 			files: map[string]string{"rules": text},
 		}
 	}
+	twoFiles := func(name, text, noted string) importCase {
+		return importCase{
+			name: name, in: "everybody; everybody", doors: "1883 1884", files: map[string]string{"second": text}, noted: noted,
+			conf: perListener + open1883 + "acl_file rules\nlistener 1884 127.0.0.1\nallow_anonymous true\nacl_file second\n",
+		}
+	}
 	broken := func(name, text string) importCase {
 		x := rules(name, text)
 		x.in = "nobody"
@@ -260,7 +266,15 @@ func importedRules() []importCase {
 		},
 		{
 			name: "rules of one listener", in: "everybody; everybody", conf: perListener + open1883 +
-				"acl_file rules\nlistener 1884\nallow_anonymous true\n", doors: "1883 1884", noted: "apply to this one, too",
+				"acl_file rules\nlistener 1884\nallow_anonymous true\n", doors: "1883 1884",
+		},
+		twoFiles("rules for each listener", "pattern deny %u/#\npattern #\nuser ada\ntopic ada/x\nuser bob\ntopic deny open\n", ""),
+		twoFiles("patterns for one listener", "topic write open\npattern readwrite %u/#\npattern read id/%c\npattern read open\n", ""),
+		twoFiles("no rights on one listener", "", ""),
+		twoFiles("a placeholder that is text", "user ada\ntopic %u/#\nuser bob\ntopic #\ntopic deny bob/%c\n", "narrower: line 2"),
+		{
+			name: "rules for IPv6 alone", in: "everybody; everybody", doors: "1883 tcp6:1883", noted: "it is left out",
+			conf: perListener + "listener 1883 0.0.0.0\nallow_anonymous true\nlistener 1883 ::\nallow_anonymous true\nacl_file rules\n",
 		},
 		{name: "a name that nobody checks", in: "everybody", conf: open1883 + "acl_file rules\n"},
 	}

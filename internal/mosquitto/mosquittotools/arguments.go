@@ -3,6 +3,7 @@ package mosquittotools
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -20,18 +21,36 @@ import (
 
 // readSettings reads the tool's options file, and then applies the command line on top of it.
 func readSettings(name string, p Process) (*settings, error) {
+	line := newSettings(name) // the command line alone, which may name the file
+	if err := line.applyAll(p.Args); err != nil {
+		return line, err
+	}
 	s := newSettings(name)
-	if err := s.readFile(optionsFile(name, p.Env)); err != nil {
+	s.optionsFile = line.optionsFile
+	if err := s.readFile(cmp.Or(s.optionsFile, optionsFile(name, p.Env))); err != nil {
 		return s, err
 	}
-	for args := p.Args; len(args) > 0; {
+	if s.optionsFile != line.optionsFile {
+		return s, misusef("a file of options cannot name another one with -o")
+	}
+	if err := s.applyAll(p.Args); err != nil {
+		return s, err
+	}
+	if s.hasExpiry && !s.hasVersion {
+		s.version = packet.V5
+	}
+	return s, s.check()
+}
+
+func (s *settings) applyAll(args []string) error {
+	for len(args) > 0 {
 		n, err := s.apply(args)
 		if err != nil {
-			return s, err
+			return err
 		}
 		args = args[n:]
 	}
-	return s, s.check()
+	return nil
 }
 
 // apply applies the first option in args, and returns how many arguments it consumed.
@@ -77,10 +96,10 @@ func optionsFile(name string, env []string) string {
 }
 
 // readFile reads a file with an option on each line: its name, a space, and its value, which is the rest of the line.
-// The file need not exist.
+// The default file need not exist.
 func (s *settings) readFile(path string) error {
 	b, err := readable.File(path, readable.MaxSmall)
-	if errors.Is(err, fs.ErrNotExist) {
+	if errors.Is(err, fs.ErrNotExist) && s.optionsFile == "" {
 		return nil
 	} else if err != nil {
 		return failuref(exitFailure, "Error: read the options: %v", err)
@@ -120,8 +139,10 @@ func (s *settings) check() error {
 		return misusef("--cert and --key need each other")
 	case t.form != "" && t.key == "":
 		return misusef("--keyform needs --key")
-	case t.psk != "" || t.pskID != "":
-		return misusef("pre-shared keys are not supported: use certificates")
+	case t.psk+t.pskID != "" && !s.noTLS:
+		return misusef("--psk: pre-shared keys are not supported: use certificates")
+	case s.webSocket && s.unix != "":
+		return misusef("--ws does not work with --unix")
 	}
 	switch s.name {
 	case "mosquitto_pub":
@@ -129,7 +150,7 @@ func (s *settings) check() error {
 			return errIncomplete
 		}
 	case "mosquitto_sub":
-		if len(s.topics) == 0 {
+		if len(s.topics)+len(s.unsubscribe) == 0 {
 			return misusef("a topic to subscribe to is missing: give one with -t")
 		}
 		if s.onlyRetained && s.noRetained {
@@ -181,17 +202,19 @@ func (s *settings) setFormat(v string) error {
 // setURL parses a URL with server, credentials and topic. It does not decode percent escapes.
 func (s *settings) setURL(v string) error {
 	scheme, rest, ok := strings.Cut(v, "://")
-	switch strings.ToLower(scheme) {
-	case "mqtt":
+	scheme = strings.ToLower(scheme)
+	s.webSocket = s.webSocket || scheme == "ws" || scheme == "wss"
+	switch scheme {
+	case "mqtt", "ws":
 		s.port = 1883
-	case "mqtts":
+	case "mqtts", "wss":
 		s.port = 8883
 		s.tls.on = true
 	default:
 		ok = false
 	}
 	if !ok {
-		return misusef("unsupported URL scheme: it is mqtt:// or mqtts://")
+		return misusef("unsupported URL scheme: it is mqtt://, mqtts://, ws:// or wss://")
 	}
 	server, name, ok := strings.Cut(rest, "/")
 	if !ok {

@@ -58,7 +58,7 @@ func TestURL(t *testing.T) {
 			t.Errorf("%s: %+v, %v", url, s, err)
 		}
 	}
-	for _, url := range []string{"mqtt://h", "ws://h/a", "h/a", "mqtt://h:99999/a", ""} {
+	for _, url := range []string{"mqtt://h", "http://h/a", "h/a", "mqtt://h:99999/a", ""} {
 		if err := newSettings("mosquitto_pub").setURL(url); err == nil {
 			t.Errorf("%s was accepted", url)
 		}

@@ -109,8 +109,11 @@ func (t *tool) setServer(o *client.Options) error {
 	if o.TLS != nil {
 		scheme = "tls://"
 	}
-	if port < 0 {
-		port = map[bool]int{false: 1883, true: 8883}[o.TLS != nil]
+	if s.webSocket {
+		scheme = map[string]string{"tcp://": "ws://", "tls://": "wss://"}[scheme]
+	}
+	if port < 0 { // as in Mosquitto, --no-tls does not change the port
+		port = map[bool]int{false: 1883, true: 8883}[s.asksForTLS()]
 	}
 	if port == 0 || s.host == "" || strings.ContainsAny(s.host, "@/?# ") {
 		return failuref(exitFailure, "Error: there is no server '%s', port %d.", s.host, port)

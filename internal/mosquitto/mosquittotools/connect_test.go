@@ -4,6 +4,8 @@ import (
 	"context"
 	"io"
 	"net"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -72,6 +74,28 @@ func TestEndsAndWarnings(t *testing.T) {
 	runLine(t, url, "mosquitto_sub -C 1 --random-filter 0.1", 0, "")
 	runLine(t, url, "mosquitto_sub -E -R --remove-retained", 0, "removes nothing with -R")
 	runLine(t, url, "mosquitto_pub -n --insecure", 0, "not encrypted")
-	runLine(t, url, "mosquitto_pub -n -x 5", 0, "-x has no effect")
+	runLine(t, url, "mosquitto_pub -n -V 311 -x 5", 0, "-x has no effect")
+	runLine(t, url, "mosquitto_pub -n -x 5 -V 311", 0, "-x has no effect")
 	runLine(t, url, "mosquitto_pub -l --repeat 2", 0, "no effect with -l")
+}
+
+func TestOptionsOfVersion21(t *testing.T) {
+	t.Parallel()
+	_, url := inprocess.Start(t, broker.Options{}, broker.Listener{URL: "ws://127.0.0.1:0"})
+	address, _, _ := strings.Cut(strings.TrimPrefix(url, "ws://"), "/")
+	file := filepath.Join(t.TempDir(), "options")
+	if err := os.WriteFile(file, []byte("--ws\n--cafile missing\n-q 1\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	f := func(line string, wantCode int, want string) {
+		t.Helper()
+		runLine(t, address, line+" --no-tls -o "+file, wantCode, want)
+	}
+	f("mosquitto_pub -m kept -r", 0, "")
+	f("mosquitto_sub -w -C 1", 0, "\x1b[2;1H\x1b[Kkept\n")
+	f("mosquitto_sub -x 5 --retain-handling never -C 1 -W 1", exitTimeout, "Timed out")
+	f("mosquitto_rr -e a -m asked --retain-handling never --latency", 0, "asked\nLatency: ")
+	f("mosquitto_sub --message-rate -W 3", exitTimeout, " msgs/s\n")
+	f("mosquitto_sub -S", exitFailure, "-S: SRV records are not supported")
+	runLine(t, address, "mosquitto_sub -o "+file+".missing", exitFailure, "read the options")
 }

@@ -26,6 +26,7 @@ type option struct {
 func (s *settings) options() []option {
 	all := slices.Concat(serverOptions(s), sessionOptions(s), tlsOptions(s), willOptions(s), publishOptions(s), subscribeOptions(s))
 	all = append(all, []option{
+		{"-o", "psr", "file", text(&s.optionsFile), "read options from this file instead of the default one"},
 		{"-d --debug", "psr", "", flag(&s.debug), "print each packet"},
 		{"--quiet", "psr", "", flag(&s.quiet), "print no errors that happen while it runs"},
 		{"--help", "psr", "", returns(errHelp), "print this help"},
@@ -77,7 +78,9 @@ func serverOptions(s *settings) []option {
 		},
 		{"-p --port", "psr", "port", s.setPort, "its port; default: 1883, and 8883 with mqtts://"},
 		{"--unix", "psr", "path", text(&s.unix), "Unix socket of the server"},
-		{"-L --url", "psr", "URL", s.setURL, "all at once: mqtt://user:password@host:port/topic, or mqtts://"},
+		{"-L --url", "psr", "URL", s.setURL, "all at once: mqtt://user:password@host:port/topic, or mqtts://, ws:// or wss://"},
+		{"--ws", "psr", "", flag(&s.webSocket), "connect through WebSocket, on the path /mqtt"},
+		{"-S", "psr", "", returns(misusef("-S: SRV records are not supported: give -h and -p")), "not supported"},
 		{"-A", "psr", "address", text(&s.bind), "address of this machine to connect from"},
 		{"--proxy", "psr", "proxy", s.setProxy, "SOCKS5 proxy: socks5h://user:password@host:port"},
 		{"--nodelay", "psr", "", returns(nil), "send small packets at once, which is always done"},
@@ -125,7 +128,7 @@ func sessionOptions(s *settings) []option {
 			"-c --disable-clean-session", "psr", "", flag(&s.persistent),
 			"resume the session that the server has for this client, and leave it there",
 		},
-		{"-x", "psr", "session expiry interval", s.setExpiry, "seconds that the server keeps the session (MQTT 5); -1: forever"},
+		{"-x", "psr", "session expiry interval", s.setExpiry, "seconds to keep the session; -1: forever; without -V it selects MQTT 5"},
 		{
 			"-M", "psr", "number of messages", number(&s.inflight, 1, 1, math.MaxInt, "number of messages in flight"),
 			"messages of QoS 1 and 2 in flight at most; default: 20",
@@ -142,6 +145,7 @@ func (s *settings) setVersion(v string) error {
 		return misusef("invalid protocol version: it is mqttv5, mqttv311 or mqttv31")
 	}
 	s.version = n
+	s.hasVersion = true
 	return nil
 }
 
@@ -177,10 +181,12 @@ func tlsOptions(s *settings) []option {
 		{"--tls-alpn", "psr", "protocol", text(&s.tls.alpn), "application protocol to ask for"},
 		{"--tls-use-os-certs", "psr", "", flag(&s.tls.system), "trust the authorities of the operating system"},
 		{"--insecure", "psr", "", flag(&s.tls.anyName), "accept a certificate that has another host name"},
+		{"--no-tls", "psr", "", flag(&s.noTLS), "use no TLS, whatever the port and the other options say"},
+		{"--tls-keylog", "psr", "file", text(&s.tls.keyLog), "append the keys of the connection to this file, for Wireshark"},
 		{"--psk", "psr", "key", text(&s.tls.psk), "not supported: use certificates"},
 		{"--psk-identity", "psr", "identity", text(&s.tls.pskID), "not supported: use certificates"},
-		{"--tls-engine", "psr", "engine", returns(misusef("engines are not supported")), "not supported"},
-		{"--tls-engine-kpass-sha1", "psr", "hash", returns(misusef("engines are not supported")), "not supported"},
+		{"--tls-engine", "psr", "engine", returns(misusef("--tls-engine: engines are not supported")), "not supported"},
+		{"--tls-engine-kpass-sha1", "psr", "hash", returns(misusef("--tls-engine-kpass-sha1: engines are not supported")), "not supported"},
 	}
 }
 
@@ -255,6 +261,17 @@ func subscribeOptions(s *settings) []option {
 		{"--retained-only", "s", "", flag(&s.onlyRetained), "print retained messages only, and end at the first other one"},
 		{"--remove-retained", "s", "", flag(&s.remove), "remove the retained messages that come"},
 		{"--retain-as-published", "sr", "", flag(&s.asPublished), "leave the retain flag as the publisher set it (MQTT 5)"},
+		{"--retain-handling", "sr", "choice", func(v string) error {
+			i := slices.Index([]string{"always", "new", "never"}, v)
+			if i < 0 {
+				return misusef("--retain-handling is always, new or never")
+			}
+			s.handling = byte(i)
+			return nil
+		}, "when the server sends retained messages: always, new or never (MQTT 5)"},
+		{"-w --watch", "s", "", flag(&s.watch), "print each topic on a line of its own, in place"},
+		{"--message-rate", "s", "", flag(&s.rate), "print only the number of messages in each second"},
+		{"--latency", "r", "", flag(&s.latency), "print the time between request and response"},
 		{"--random-filter", "s", "chance", func(v string) error {
 			if s.share = leadingFloat(v); s.share < 0.1 {
 				return misusef("--random-filter is a percentage between 0.1 and 100.0")

@@ -3,6 +3,7 @@ package mosquittotools
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/client"
@@ -47,6 +48,7 @@ func (t *tool) request(ctx context.Context) error {
 		t.disconnect()
 		return nil // exit code 0, like Mosquitto's tool
 	}
+	asked := time.Now()
 	if err == nil {
 		if err := t.send(work, &m); err != nil {
 			t.disconnect()
@@ -60,7 +62,7 @@ func (t *tool) request(ctx context.Context) error {
 	select {
 	case m := <-answers:
 		defer t.disconnect()
-		return t.printMessage(m)
+		return t.printResponse(m, time.Since(asked))
 	case <-work.Done():
 		t.end(true)
 		if ctx.Err() != nil {
@@ -70,4 +72,12 @@ func (t *tool) request(ctx context.Context) error {
 	case <-t.c.Done():
 		return t.failed(errors.Join(t.c.Err(), client.ErrClosed))
 	}
+}
+
+func (t *tool) printResponse(m *client.Received, took time.Duration) error {
+	err := t.printMessage(m)
+	if err == nil && t.latency {
+		_, err = fmt.Fprintln(t.out, "Latency:", formatLatency(took))
+	}
+	return err
 }

@@ -10,11 +10,16 @@ import (
 	"strings"
 
 	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/base/secret"
 	"github.com/myelin-mqtt/myelin/internal/dial"
 )
 
 // usesTLS reports whether the options enable TLS. As with Mosquitto's tools, a certificate or a version alone does not.
 func (s *settings) usesTLS() bool {
+	return s.asksForTLS() && !s.noTLS
+}
+
+func (s *settings) asksForTLS() bool {
 	return s.tls.on || s.tls.system || s.tls.cafile != "" || s.tls.capath != "" || s.port == 8883
 }
 
@@ -51,7 +56,10 @@ func (t *tool) setTLS(o *client.Options) error {
 		return failuref(exitFailure, "Unable to connect: %v.", err)
 	}
 	o.TLS = dial.Target{Host: t.host}.AcceptCommonName(config)
-	return nil
+	if s.keyLog != "" { // the file stays open until the tool ends
+		o.TLS.KeyLogWriter, err = secret.CreateFile(s.keyLog, os.O_APPEND)
+	}
+	return err
 }
 
 // setProxy validates and stores the proxy's address.

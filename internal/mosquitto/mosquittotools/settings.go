@@ -14,7 +14,9 @@ type settings struct {
 	unix       string
 	bind       string
 	proxy      string
+	webSocket  bool
 	version    packet.Version
+	hasVersion bool
 	id         string
 	hasID      bool
 	idPrefix   string
@@ -28,8 +30,9 @@ type settings struct {
 	hasExpiry  bool
 	inflight   int
 
-	tls  tlsSettings
-	will willSettings
+	tls   tlsSettings
+	noTLS bool
+	will  willSettings
 
 	qos      packet.QoS
 	topics   []string
@@ -46,16 +49,21 @@ type settings struct {
 	onlyRetained  bool
 	remove        bool
 	asPublished   bool
+	handling      byte    // of retained messages
 	share         float64 // percent of the messages that are printed
 	verbose       bool
 	format        format
 	formatted     bool // by -F
 	noNewline     bool
 	pretty        bool
+	watch         bool
+	rate          bool
+	latency       bool
 
-	properties properties
-	debug      bool
-	quiet      bool
+	optionsFile string // -o
+	properties  properties
+	debug       bool
+	quiet       bool
 }
 
 type tlsSettings struct {
@@ -65,6 +73,7 @@ type tlsSettings struct {
 	cert, key, form string
 	version, alpn   string
 	ciphers         string
+	keyLog          string
 	anyName         bool
 	psk, pskID      string
 }

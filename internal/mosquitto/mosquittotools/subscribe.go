@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/client"
@@ -22,9 +23,10 @@ var errDone = errors.New("done")
 // subscriber prints messages for mosquitto_sub.
 type subscriber struct {
 	*tool
-	ctx   context.Context
-	stop  context.CancelCauseFunc
-	count int // of the messages that were printed, or left out by --random-filter
+	ctx     context.Context
+	stop    context.CancelCauseFunc
+	count   int          // of the messages that were printed, or left out by --random-filter
+	arrived atomic.Int64 // since the last line of --message-rate
 }
 
 // subscribe runs mosquitto_sub.
@@ -51,6 +53,9 @@ func (t *tool) subscribe(ctx context.Context) error {
 		defer time.AfterFunc(t.limit, func() { x.stop(errTimeout) }).Stop()
 	}
 	go x.sendSubscriptions()
+	if t.rate {
+		go x.printRates()
+	}
 	select {
 	case <-x.ctx.Done():
 	case <-x.c.Done():
@@ -71,19 +76,26 @@ func (t *tool) end(interrupted bool) {
 	t.disconnect()
 }
 
-// sendSubscriptions sends the subscriptions.
+// subscribeAll subscribes to the topics, and reports whether the tool continues.
+func (x *subscriber) subscribeAll() bool {
+	_, err := x.c.Subscribe(x.ctx, x.take, x.subscriptions(x.topics...)...)
+	refused, isRefused := errors.AsType[*client.SubscribeError](err)
+	if !isRefused {
+		return err == nil
+	}
+	if !slices.ContainsFunc(refused.Codes, func(c packet.Reason) bool { return !c.Failed() }) {
+		x.complain("All subscription requests were denied.")
+		x.stop(errDone) // with exit code 0, like Mosquitto's tool
+		return false
+	}
+	x.complain("Warning: %s", show.Clean(refused.Error()))
+	return true
+}
+
+// sendSubscriptions begins and ends the subscriptions of the command line.
 func (x *subscriber) sendSubscriptions() {
-	if _, err := x.c.Subscribe(x.ctx, x.take, x.subscriptions(x.topics...)...); err != nil {
-		var refused *client.SubscribeError
-		if !errors.As(err, &refused) {
-			return // the connection or the tool has ended
-		}
-		if !slices.ContainsFunc(refused.Codes, func(c packet.Reason) bool { return !c.Failed() }) {
-			x.complain("All subscription requests were denied.")
-			x.stop(errDone) // with exit code 0, like Mosquitto's tool
-			return
-		}
-		x.complain("Warning: %s", show.Clean(refused.Error()))
+	if len(x.topics) > 0 && !x.subscribeAll() {
+		return
 	}
 	if len(x.unsubscribe) > 0 {
 		if err := x.c.Unsubscribe(x.ctx, x.unsubscribe...); err != nil && x.ctx.Err() == nil {
@@ -97,7 +109,9 @@ func (x *subscriber) sendSubscriptions() {
 
 func (s *settings) subscriptions(filters ...string) (all []client.Subscription) {
 	for _, f := range filters {
-		all = append(all, client.Subscription{Filter: f, QoS: s.qos, RetainAsPublished: s.asPublished, ID: s.properties.subscriptionID})
+		all = append(all, client.Subscription{
+			Filter: f, QoS: s.qos, RetainAsPublished: s.asPublished, RetainHandling: s.handling, ID: s.properties.subscriptionID,
+		})
 	}
 	return all
 }
@@ -106,6 +120,11 @@ func (s *settings) subscriptions(filters ...string) (all []client.Subscription) 
 func (x *subscriber) take(m *client.Received) {
 	if x.ctx.Err() != nil {
 		return // the server sends it again if it keeps the session
+	}
+	if x.rate {
+		x.arrived.Add(1)
+		m.Ack()
+		return
 	}
 	if x.onlyRetained && !m.Retain {
 		x.stop(errDone)
@@ -160,6 +179,9 @@ func (t *tool) printMessage(m *client.Received) error {
 	}
 	if !t.noNewline {
 		b = append(b, '\n')
+	}
+	if t.watch {
+		b = t.placeOnScreen(m.Topic, b)
 	}
 	_, err := t.out.Write(b) // SIGPIPE ends the program when the reader is gone
 	return err

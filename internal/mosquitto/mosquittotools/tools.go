@@ -71,7 +71,8 @@ type tool struct {
 	c     *client.Client // set by connect
 	// terminal is true if out is a terminal. Only then are control characters in messages escaped.
 	terminal bool
-	sent     int // messages
+	sent     int            // messages
+	rows     map[string]int // of the topics on the screen, for --watch
 }
 
 // output is a stream to which several goroutines write.

@@ -37,10 +37,10 @@ log:
 #     it has no effect, because no `listener` comes before it in its file
 #
 # listeners.conf:5: listener 1883 127.0.0.1
-#     other listeners check passwords, so a client that sends a user name needs the right password here, too
+#     the rules of DIR/rules apply to this listener, too. To keep it open, import again with --output
 #
 # listeners.conf:5: listener 1883 127.0.0.1
-#     access rules apply to all listeners: those of DIR/rules apply to this one, too, and deny what they do not allow. To keep it open, write a policy with `when: listener == ...` (docs/tasks/authorization.md)
+#     other listeners check passwords, so a client that sends a user name needs the right password here, too
 #
 # listeners.conf:10: password_file users
 #     DIR/users does not exist, and Myelin does not start without it. Is it a path in a container? Then import again with --root and the folder that has the container's files, or change the path
@@ -55,10 +55,7 @@ log:
 #     the listener on port 1885 is left out: Myelin has only one password file, DIR/users. Add the users of this file there with `myelin passwd`
 #
 # listeners.conf:20: acl_file strict
-#     DIR/strict does not exist, and Myelin does not start without it
-#
-# listeners.conf:20: acl_file strict
-#     the listener on port 1886 is left out: Myelin has only one file of access rules, DIR/rules. A policy can have rules for single listeners, with `when: listener == ...` (docs/tasks/authorization.md)
+#     the listener on port 1886 is left out: its rules are not those of DIR/rules. To keep it, import again with --output
 #
 # listeners.conf:22: listener 1887
 #     the listener on port 1887 is left out: Mosquitto accepts no client on it, because there is neither a password_file nor `allow_anonymous true`. Set in `authentication` who may connect
@@ -76,13 +73,13 @@ log:
 #     the listener on port 1891 is left out: the plugin has no file: add `plugin_opt_config_file`
 #
 # listeners.conf:35: listener 0 /run/mosquitto.sock
-#     other listeners check passwords, so a client that sends a user name needs the right password here, too
+#     the rules of DIR/rules apply to this listener, too. To keep it open, import again with --output
 #
 # listeners.conf:35: listener 0 /run/mosquitto.sock
-#     access rules apply to all listeners: those of DIR/rules apply to this one, too, and deny what they do not allow. To keep it open, write a policy with `when: listener == ...` (docs/tasks/authorization.md)
+#     other listeners check passwords, so a client that sends a user name needs the right password here, too
 #
 # listeners.conf:38: listener 1892
-#     access rules apply to all listeners: those of DIR/rules apply to this one, too, and deny what they do not allow. To keep it open, write a policy with `when: listener == ...` (docs/tasks/authorization.md)
+#     the rules of DIR/rules apply to this listener, too. To keep it open, import again with --output
 #
 # listeners.conf:40: allow_zero_length_clientid true
 #     `allow_empty_client_id` applies to all listeners, and is false because one of them had it so
