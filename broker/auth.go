@@ -24,6 +24,12 @@ type DelayReporter interface {
 type AuthRequest struct {
 	Client   *Client
 	Password []byte // from the CONNECT; nil: none
+	// CleanStart, KeepAlive, Will and User come from the CONNECT, and must not be changed. They are zero with
+	// Reauthenticate.
+	CleanStart bool
+	KeepAlive  uint16       // in seconds, as the client has asked
+	Will       *packet.Will // nil: none
+	User       []packet.UserProperty
 	// Method and Data come from the CONNECT or AUTH packet of an enhanced authentication.
 	Method string
 	Data   []byte
@@ -46,6 +52,9 @@ type AuthAnswer struct {
 	Detail string
 	// Username replaces the user name in the CONNECT, unless it is empty.
 	Username string
+	// User is added to the CONNACK of an MQTT 5 client, also to a refusal. It is left out if it is not valid UTF-8, or
+	// would exceed the client's maximum packet size.
+	User []packet.UserProperty
 	// State is passed to the next step.
 	State any
 	// Grant becomes Client.Grant. It can tell the Authorizer what the credentials allow. The broker does not use it.

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"fmt"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -62,6 +63,39 @@ func TestAuthenticatorIsAskedAsynchronously(t *testing.T) {
 			t.Errorf("%d refused, want 3", n)
 		}
 	})
+}
+
+func TestAuthenticatorSeesTheConnectAndAddsToTheConnack(t *testing.T) {
+	t.Parallel()
+	r := start(t, Options{SysInterval: -1, Authenticator: authFunc(func(r *AuthRequest) AuthAnswer {
+		seen := fmt.Sprintf("%v %d %s %s", r.CleanStart, r.KeepAlive, r.Will.Payload, r.User[0].Value)
+		a := AuthAnswer{User: []packet.UserProperty{{Key: "seen", Value: seen}}}
+		if r.Client.ID == "refused" {
+			a.Code = packet.NotAuthorized
+		}
+		return a
+	})})
+	f := func(id, will, want string) {
+		t.Helper()
+		s := r.dial(packet.V5)
+		s.send(&packet.Connect{
+			Version: packet.V5, ClientID: id, CleanStart: true, KeepAlive: 600, MaxPacket: 100,
+			User: []packet.UserProperty{{Key: "site", Value: "oslo"}},
+			Will: &packet.Will{Message: packet.Message{Topic: "t", Payload: []byte(will)}},
+		})
+		a := expect[*packet.Connack](s)
+		got := ""
+		for _, p := range a.User {
+			got += p.Value
+		}
+		if got != want || a.Code.Failed() != (id == "refused") {
+			t.Errorf("%s: got %v, want the property %q", id, a, want)
+		}
+	}
+	f("accepted", "gone", "true 600 gone oslo")
+	f("refused", "gone", "true 600 gone oslo")
+	f("too large", strings.Repeat("x", 100), "")
+	f("not UTF-8", "\xff", "")
 }
 
 // challenge is an enhanced authentication with two steps.

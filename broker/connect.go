@@ -1,8 +1,11 @@
 package broker
 
 import (
+	"cmp"
 	"crypto/rand"
 	"crypto/tls"
+	"errors"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -50,6 +53,7 @@ type pendingConnect struct {
 
 	answer         atomic.Pointer[AuthAnswer] // set by the Authenticator, from any goroutine
 	authData       []byte                     // for the CONNACK of an enhanced authentication
+	answerUser     []packet.UserProperty      // AuthAnswer.User
 	refusal        string                     // AuthAnswer.Detail
 	grant          any                        // becomes Client.Grant
 	proof          any                        // becomes Client.Proof
@@ -295,6 +299,10 @@ func (c *conn) advanceOrPause(w *worker) error {
 func (c *conn) authenticate(auth Authenticator, r *AuthRequest) {
 	u := c.connect
 	u.shared = true
+	r.CleanStart = u.CleanStart
+	r.KeepAlive = u.KeepAlive
+	r.Will = u.Will
+	r.User = u.User
 	auth.Auth(r, func(a AuthAnswer) {
 		u.answer.Store(&a)
 		c.signal(sigAuthenticated)
@@ -317,6 +325,7 @@ func (c *conn) authenticated(w *worker) (next state, err error) {
 		return stAwaitingAuth, nil
 	case a.Code != packet.Success: // [MQTT-4.12.0-4]
 		u.refusal = a.Detail
+		u.answerUser = a.User
 		return 0, c.refuseConnect(w, failure(a.Code), a.Reason)
 	}
 	if a.Username != "" && a.Username != u.Username {
@@ -334,7 +343,26 @@ func (c *conn) authenticated(w *worker) (next state, err error) {
 	if u.MaxPacket > 0 && c.successConnack(w).Length(c.ver) > int(u.MaxPacket) { // [MQTT-3.1.2-24]
 		return 0, c.refuseConnect(w, packet.PacketTooLarge, "CONNACK exceeds the client's maximum packet size")
 	}
+	u.answerUser = a.User
 	return stAuthorizingWill, nil
+}
+
+// addAnswerUser adds the Authenticator's user properties to a complete CONNACK.
+func (c *conn) addAnswerUser(a *packet.Connack) {
+	u := c.connect
+	if u == nil || len(u.answerUser) == 0 || c.ver < packet.V5 {
+		return
+	}
+	own := a.User
+	a.User = slices.Concat(own, u.answerUser)
+	err := (&packet.Message{Topic: "any", User: a.User}).Check()
+	if err == nil && a.Length(c.ver) > int(cmp.Or(u.MaxPacket, packet.MaxSize)) { // [MQTT-3.2.2-20]
+		err = errors.New("they exceed the client's maximum packet size")
+	}
+	if err != nil {
+		a.User = own
+		c.b.log.Warn("a CONNACK lacks the user properties of the authenticator", "client", u.id, "err", err)
+	}
 }
 
 // failure returns the reason code for a client that the Authenticator has rejected: code if it is an error code, and

@@ -263,6 +263,7 @@ func (c *conn) successConnack(w *worker) *packet.Connack {
 func (c *conn) sendConnack(w *worker, sessionPresent bool) {
 	a := c.successConnack(w)
 	a.SessionPresent = sessionPresent // [MQTT-3.2.2-2], [MQTT-3.2.2-3]
+	c.addAnswerUser(a)
 	w.answers = a.Append(w.answers, c.ver)
 	w.counts.Out[packet.CONNACK]++
 	*a = packet.Connack{}

@@ -29,6 +29,9 @@ func (c *conn) sendFailedConnack(w *worker, code packet.Reason, text string) {
 				return
 			}
 		}
+		if c.state == stAuthenticating { // a later refusal must not carry what was meant for an accepted client
+			c.addAnswerUser(&a)
+		}
 		w.answers = a.Append(w.answers, c.ver)
 		return
 	}

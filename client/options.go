@@ -18,9 +18,9 @@ import (
 
 // Options configures a Client. Only the server is required, either in Servers or as argument of Dial.
 type Options struct {
-	// Servers are the URLs of the servers, tried in this order. The schemes are tcp, mqtt, tls, ssl, mqtts, ws, wss
-	// and unix; the default ports are 1883, 8883, 80 and 443. A user name and password in a URL are used if
-	// Username is empty.
+	// Servers are the URLs of the servers, tried in this order. The schemes are tcp (or mqtt), tls (or ssl, mqtts,
+	// tcps, mqtt+ssl), ws, wss and unix; the default ports are 1883, 8883, 80 and 443. A user name and password in a
+	// URL are used if Username is empty.
 	Servers []string
 
 	// Version is the MQTT version: packet.V31, V311 or V5. By default the client uses 5.0 and falls back to 3.1.1

@@ -23,7 +23,7 @@ func scheme(s string) (transport, port string) {
 	switch strings.ToLower(s) {
 	case "tcp", "mqtt":
 		return "tcp", "1883"
-	case "tls", "ssl", "mqtts":
+	case "tls", "ssl", "mqtts", "tcps", "mqtt+ssl":
 		return "tls", "8883"
 	case "ws":
 		return "ws", "80"
@@ -38,7 +38,7 @@ func scheme(s string) (transport, port string) {
 // Parse parses a URL, or host or host:port, which means tcp:
 //
 //	tcp://host:1883    mqtt://user:password@host
-//	tls://host:8883    mqtts://[2001:db8::1]    ssl://host
+//	tls://host:8883    mqtts://[2001:db8::1]    ssl://host    tcps://host    mqtt+ssl://host
 //	ws://host:80/mqtt  wss://host:443/mqtt?token=1
 //	unix:///run/myelin.sock
 //

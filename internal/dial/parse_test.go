@@ -27,7 +27,7 @@ func TestParse(t *testing.T) {
 	f("tcp://a-b.c_d.example.", tcp("a-b.c_d.example.", "1883"))
 	f("MQTT://Host/", tcp("Host", "1883"))
 	f("mqtt://host:0080", tcp("host", "80"))
-	for _, s := range []string{"tls", "ssl", "mqtts", "TLS"} {
+	for _, s := range []string{"tls", "ssl", "mqtts", "tcps", "mqtt+ssl", "TLS"} {
 		f(s+"://h", Target{Scheme: "tls", Host: "h", Port: "8883"})
 	}
 	f("ws://h", Target{Scheme: "ws", Host: "h", Port: "80", Path: "/mqtt"})

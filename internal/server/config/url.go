@@ -26,7 +26,7 @@ func checkURL(v string) (what, hint string) {
 		return "", ""
 	case "mqtt":
 		return "unknown kind of listener in " + fault.Quote(v), "write tcp:// for mqtt://"
-	case "ssl", "mqtts":
+	case "ssl", "mqtts", "tcps", "mqtt+ssl":
 		return "unknown kind of listener in " + fault.Quote(v), "write tls:// for " + u.Scheme + "://"
 	default:
 		return "unknown kind of listener in " + fault.Quote(v),
