@@ -66,7 +66,8 @@ func (p Process) run(ctx context.Context) int {
 	root.SetIn(p.Stdin)
 	root.SetOut(p.Stdout)
 	root.SetErr(p.Stderr)
-	return report(p.Stderr, p.Env, profiled(p.Env, func() error { return root.ExecuteContext(ctx) }))
+	err := profiled(p.Env, func() error { return root.ExecuteContext(ctx) })
+	return report(p.Stderr, p.Env, p.withWorkingLine(err))
 }
 
 // normalizeArgs rewrites the arguments that the flag parser would misread: negative numbers in a ctl command, and -D
@@ -223,7 +224,7 @@ func group(c *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return c.Help()
 	}
-	return Usage(fmt.Sprintf("unknown command %q for %s", args[0], c.CommandPath()), commandHint(c, args[0]))
+	return withCode(exitUsage, unknownCommand{c, args[0]}, commandHint(c, args[0]))
 }
 
 // NoArgs refuses arguments that are not flags.
@@ -294,6 +295,9 @@ func flagError(c *cobra.Command, err error) error {
 		}
 		if h := mosquittoOnly(unknown.GetSpecifiedName()); h != "" && isClient(c) {
 			hint = h
+		}
+		if c.Name() == "serve" {
+			hint = cmp.Or(serveHint(unknown.GetSpecifiedName()), hint)
 		}
 	}
 	return Usage(err.Error(), hint)

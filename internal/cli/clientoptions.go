@@ -17,6 +17,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/encryption"
+	"github.com/myelin-mqtt/myelin/internal/base/secret"
 	"github.com/myelin-mqtt/myelin/internal/dial"
 	"github.com/myelin-mqtt/myelin/internal/mosquitto/mosquittotools"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -253,9 +254,9 @@ func (t *tlsFlags) logKeys(o *client.Options) error {
 	if t.keylog == "" {
 		return nil
 	}
-	file, err := createPrivate(t.keylog, os.O_APPEND)
+	file, err := secret.CreateFile(t.keylog, os.O_APPEND)
 	if err != nil {
-		return err
+		return fileError(err)
 	}
 	if o.TLS == nil {
 		o.TLS = &tls.Config{MinVersion: tls.VersionTLS12}

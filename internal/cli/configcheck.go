@@ -29,16 +29,16 @@ func checkCommand(p Process) *cobra.Command {
 	var s settings
 	name := ""
 	c := &cobra.Command{
-		Use:   "check",
+		Use:   "check [FILE]",
 		Short: "Report every error in the configuration",
 		Long: "Read the configuration file, the environment, and every file that they name, as `myelin serve` and a " +
 			"reload do, and report every error with its place and a hint. It takes the same flags for settings.\n\n" +
 			"As root it checks as the user that runs the broker: the user of the systemd unit myelin.service, if it uses " +
 			"the same file, or else the owner of the data directory. Files that this user cannot read are errors, " +
 			"and so are folders that the unit hides or protects.",
-		Example: "  myelin config check --config myelin.yaml\n" +
+		Example: "  myelin config check myelin.yaml\n" +
 			"  sudo myelin config check --config /etc/myelin/myelin.yaml --user myelin",
-		Args: NoArgs,
+		Args: cobra.MatchAll(WantArgs(0, 1), s.takeFile),
 		RunE: func(c *cobra.Command, _ []string) error {
 			cfg, err := s.load()
 			if err == nil && name == "" && len(s.flags) == 0 {

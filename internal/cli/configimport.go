@@ -28,7 +28,7 @@ func importCommand(p Process) *cobra.Command {
 			"standard error and at the end of the new file, with alternatives.\n\n" +
 			"The new file refers to the old files of passwords, access rules, certificates and keys. Paths in the official container\n" +
 			"image are searched beside FILE; for other containers, --root names a folder with their files. The new file has the\n" +
-			"permissions of FILE.\n\n" +
+			"permissions of FILE. If the listeners have different access rules, --output also writes a file with the rules of each.\n\n" +
 			"The users and roles of the plugin for dynamic security go into a file beside the new one, for `myelin ctl user\n" +
 			"import`, and its rules for anonymous clients into another. If FILE is the plugin's own file, the result is only these.",
 		Example: "  myelin config import mosquitto.conf\n" +

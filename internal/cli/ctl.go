@@ -10,6 +10,7 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"path/filepath"
 	"reflect"
 	"slices"
 	"strconv"
@@ -188,6 +189,11 @@ func readArgs(c *cobra.Command, args []api.Param, given []string, params map[str
 	for i, v := range given {
 		if v == "" && c.Name() == "show" { // an empty name would select everything
 			return emptyListError(c, given)
+		}
+		if c.Name() == "backup" && v != "" && c.Flag("url").Value.String() == "" { // the broker has another working directory
+			if v, err = filepath.Abs(v); err != nil {
+				return err
+			}
 		}
 		params[args[i].Name] = v
 		if args[i].File {

@@ -19,7 +19,7 @@ func usualVerbs(word string) []string {
 	switch word {
 	case "list", "ls":
 		return []string{"list", "show"}
-	case "show", "get", "info", "describe", "inspect", "view":
+	case "show", "get", "info", "status", "describe", "inspect", "view":
 		return []string{"show", "list"}
 	case "add", "create", "new":
 		return []string{"add", "set"}

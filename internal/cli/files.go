@@ -50,21 +50,6 @@ func fileError(err error) error {
 	return withHint(err, h)
 }
 
-// createPrivate opens or creates a file for writing, and makes it accessible only to its owner. flag is os.O_APPEND or
-// os.O_TRUNC.
-func createPrivate(name string, flag int) (*os.File, error) {
-	file, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|flag, 0o600)
-	if err != nil {
-		return nil, fileError(err)
-	}
-	if info, err := file.Stat(); err == nil && info.Mode().IsRegular() && info.Mode().Perm()&0o077 != 0 {
-		if err := file.Chmod(0o600); err != nil {
-			return nil, errors.Join(fmt.Errorf("others can read %s: %w", name, err), file.Close())
-		}
-	}
-	return file, nil
-}
-
 // CreateNew creates a file with the given content. If the file already exists, it returns an error with the given hint.
 func CreateNew(name string, content []byte, mode fs.FileMode, hint string) error {
 	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)

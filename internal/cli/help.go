@@ -131,6 +131,8 @@ standard output, exit codes, and option files, such as ~/.config/mosquitto_pub. 
 Differences:
 
 - Messages on standard error, and the output of --help and --version, are worded differently.
+- As in Mosquitto 2.1, -x selects MQTT 5, but it never overrides -V. As in 2.0, --insecure skips only the check of the name.
+- -S and the formats for floating-point numbers are refused.
 - An option that has no effect, such as --cert without TLS, causes a warning.
 - TLS has no pre-shared keys, no engines, and no keys in hardware. --cafile and --capath override --tls-use-os-certs.
 - A subscriber acknowledges a message after printing it. A message that could not be printed is delivered again.

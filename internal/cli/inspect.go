@@ -18,6 +18,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/base/readable"
+	"github.com/myelin-mqtt/myelin/internal/base/secret"
 	"github.com/myelin-mqtt/myelin/internal/wire"
 	"github.com/myelin-mqtt/myelin/internal/wire/capture"
 	"github.com/myelin-mqtt/myelin/internal/wire/decrypt"
@@ -239,9 +240,9 @@ func (i *inspection) openExport(inputs []string) (done func() error, err error) 
 			}
 		}
 	}
-	file, err := createPrivate(i.write, os.O_TRUNC)
+	file, err := secret.CreateFile(i.write, os.O_TRUNC)
 	if err != nil {
-		return nil, err
+		return nil, fileError(err)
 	}
 	i.exported = bufio.NewWriter(file)
 	if i.exporter, err = inspect.NewExporter(i.exported); err != nil {

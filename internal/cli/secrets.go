@@ -38,12 +38,12 @@ func warnOfSecrets(p Process) {
 	}
 }
 
-// secret is the position of a password on the command line: args[arg][from:to].
-type secret struct{ arg, from, to int }
+// secretArg is the position of a password on the command line: args[arg][from:to].
+type secretArg struct{ arg, from, to int }
 
 // secretsIn finds the passwords in a command line, which begins with the program's name. It may return false matches,
 // such as the value of a message that begins with -P.
-func secretsIn(args []string) (found []secret) {
+func secretsIn(args []string) (found []secretArg) {
 	if len(args) < 2 {
 		return nil
 	}
@@ -56,12 +56,12 @@ func secretsIn(args []string) (found []secret) {
 		switch at := passwordFlag(a); {
 		case i == 0:
 		case at == end && i+1 < len(args):
-			found = append(found, secret{i + 1, 0, len(args[i+1])})
+			found = append(found, secretArg{i + 1, 0, len(args[i+1])})
 		case at > 0 && at < end:
-			found = append(found, secret{i, at, end})
+			found = append(found, secretArg{i, at, end})
 		default:
 			if from, to := urlPassword(a); from < to {
-				found = append(found, secret{i, from, to})
+				found = append(found, secretArg{i, from, to})
 			}
 		}
 	}
@@ -100,7 +100,7 @@ func urlPassword(a string) (from, to int) {
 }
 
 // passwdSecrets finds the passwords on a passwd command line: every positional argument after the file and the user.
-func passwdSecrets(args []string) (found []secret) {
+func passwdSecrets(args []string) (found []secretArg) {
 	first := 1
 	if args[1] == "passwd" {
 		first = 2
@@ -114,7 +114,7 @@ func passwdSecrets(args []string) (found []secret) {
 		default:
 			words++
 			if words > 2 {
-				found = append(found, secret{i, 0, len(a)})
+				found = append(found, secretArg{i, 0, len(a)})
 			}
 		}
 	}

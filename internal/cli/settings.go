@@ -26,6 +26,20 @@ func (s *settings) withFile(c *cobra.Command, p Process) {
 	c.Flags().StringVar(&s.file, "config", s.file, "configuration `file`, YAML (environment: MYELIN_CONFIG)")
 }
 
+// takeFile lets an argument stand for --config.
+func (s *settings) takeFile(c *cobra.Command, args []string) error {
+	switch {
+	case len(args) == 0:
+	case c.Flags().Changed("config"):
+		return Usage("both --config and an argument name a file", "give one of them")
+	case args[0] == "":
+		return Usage("the name of the file is empty", "")
+	default:
+		s.file = args[0]
+	}
+	return nil
+}
+
 // keys returns the settings of the broker and its parts.
 func (p Process) keys() []config.Key { return config.Keys(part.Settings(p.Parts)...) }
 

@@ -136,7 +136,11 @@ func decode(name string, k setting.Key, n *yaml.Node, field any) fault.Faults {
 		return at(name, n, fmt.Sprintf("%s: %.100q is not a time with a time zone", k.Name, n.Value),
 			"for example 2026-12-24T20:00:00Z, or with an offset from UTC 2026-12-24T21:00:00+01:00")
 	}
-	return at(name, n, k.Name+": "+reworded(err), "")
+	what := reworded(err)
+	if what == "expected text" {
+		return at(name, n, k.Name+": "+what, "YAML reads [ and { as a list and as keys: put such a value in quotes, as in '[a, b]'")
+	}
+	return at(name, n, k.Name+": "+what, "")
 }
 
 // unquoted returns a copy of n with its quoting removed, so that "1" becomes a number and "" becomes null. It also

@@ -2,6 +2,7 @@ package history
 
 import (
 	"bytes"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -12,8 +13,11 @@ import (
 // messages, because they share their topics with ordinary commands and answers.
 
 // secretWords name a secret, in lower case. Tasmota's commands contain the first word. The others belong to a Shelly:
-// the password of a network or a broker, the hash of its own password, and the call that uploads its private key.
-var secretWords = []string{"password", `"pass"`, `"ha1"`, `"shelly.puttlsclientkey"`}
+// the hash of its own password, and the call that uploads its private key.
+var secretWords = []string{"password", `"ha1"`, `"shelly.puttlsclientkey"`}
+
+// passKey matches the key of a Shelly's password for a network or a broker. As a value, the word is harmless.
+var passKey = regexp.MustCompile(`"pass"\s*:`)
 
 // hasSecret reports whether a message is a command or an answer that names a secret.
 func hasSecret(name string, payload []byte) bool {
@@ -41,5 +45,5 @@ func secretsOn(name string) (some, all bool) {
 
 func namesSecret(text []byte) bool {
 	text = bytes.ToLower(text)
-	return slices.ContainsFunc(secretWords, func(word string) bool { return bytes.Contains(text, []byte(word)) })
+	return passKey.Match(text) || slices.ContainsFunc(secretWords, func(word string) bool { return bytes.Contains(text, []byte(word)) })
 }

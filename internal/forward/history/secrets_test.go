@@ -23,6 +23,7 @@ func TestSecretsOfDevicesAreLeftOut(t *testing.T) {
 		{"shellyplus1-a8/rpc", `{"method":"Shelly.PutTLSClientKey","params":{"data":"MIIE"}}`, true},
 		{"shellyplus1-a8/rpc", `{"src":"bypass","method":"Switch.Set","params":{"id":0,"on":true}}`, false},
 		{"shellyplus1-a8/events/rpc", `{"method":"NotifyEvent","params":{"events":[{"event":"pass"}]}}`, false},
+		{"line/rpc", `{"result":"pass"}`, false},
 		{"line/test", `{"result":"pass"}`, false},
 		{"cmnd/plug/Backlog", "Power ON; Dimmer 50", false},
 		{"stat/plug/RESULT", `{"POWER":"ON"}`, false},

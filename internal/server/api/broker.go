@@ -370,7 +370,7 @@ func queues(_ context.Context, s *Server, in *queuesIn) (Queues, error) {
 }
 
 type backupIn struct {
-	Dir string `json:"dir" use:"argreq" doc:"Absolute path on the broker's machine. The directory must not exist, or be empty."`
+	Dir string `json:"dir" use:"argreq" doc:"Path on the broker's machine, which must be absolute in a request and with --url. The directory must not exist, or be empty."`
 }
 
 // Backup describes a finished backup.
@@ -380,7 +380,7 @@ type Backup struct {
 
 func backup(ctx context.Context, s *Server, in *backupIn) (Backup, error) {
 	if !filepath.IsAbs(in.Dir) {
-		return Backup{}, BadRequest("dir: must be an absolute path", "")
+		return Backup{}, BadRequest("dir: must be an absolute path", "the backup is written on the broker's machine")
 	}
 	if systemd.IsPrivateTmp(os.DirFS("/"), in.Dir) {
 		const detail = "dir: only the service would see this backup, and systemd would delete it at the next stop"

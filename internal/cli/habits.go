@@ -1,0 +1,142 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+)
+
+// People guess commands from other brokers' tools. A guess never runs, but its error shows the line that works.
+
+// unknownCommand is the error for a word that is no subcommand of parent.
+type unknownCommand struct {
+	parent *cobra.Command
+	word   string
+}
+
+func (e unknownCommand) Error() string {
+	return fmt.Sprintf("unknown command %q for %s", e.word, e.parent.CommandPath())
+}
+
+// usualNouns has our noun for those of other programs.
+var usualNouns = map[string]string{
+	"session": "client", "connection": "client", "bridge": "forward", "sink": "forward", "history": "message", "node": "cluster",
+	"retain": "retained", "retainer": "retained", "alarm": "alert", "acl": "role", "config": "broker", "conf": "broker", "server": "broker",
+}
+
+// usualCommands has the command for a word that stands alone, if the tree has no such word or has it twice.
+var usualCommands = map[string]string{
+	"start": "serve", "run": "serve", "server": "serve", "broker": "serve", "publish": "pub", "subscribe": "sub",
+	"status": "ctl broker show", "info": "ctl broker show", "metrics": "ctl broker stats", "backup": "ctl broker backup",
+	"dashboard": "ctl open", "adduser": "ctl user add", "useradd": "ctl user add", "validate": "config check",
+}
+
+// withWorkingLine gives an unknown command a better hint, if the whole tree has what the user meant.
+func (p Process) withWorkingLine(err error) error {
+	unknown, isUnknown := errors.AsType[unknownCommand](err)
+	if !isUnknown {
+		return err
+	}
+	words := p.Args
+	if words[0] == "ctl" {
+		words = words[1:]
+	}
+	p.Args = nil // so that all commands are built
+	meant, rest := lookUp(rootCommand(p), words)
+	if meant == nil {
+		return err
+	}
+	line := meant.CommandPath()
+	args := append([]string{"myelin", meant.Name()}, rest...)
+	for _, s := range secretsIn(args) {
+		args[s.arg] = args[s.arg][:s.from] + strings.Repeat("*", s.to-s.from) + args[s.arg][s.to:]
+	}
+	for _, word := range args[2:] {
+		line += " " + phrase.ShellWord(word)
+	}
+	return withCode(exitUsage, unknown, "did you mean `"+line+"`?")
+}
+
+// lookUp returns the command that some words mean, or nil, and the remaining words.
+func lookUp(root *cobra.Command, words []string) (_ *cobra.Command, rest []string) {
+	ctl := subcommand(root, "ctl")
+	first := words[0]
+	standsAlone := len(words) == 1 || strings.HasPrefix(words[1], "-")
+	if !standsAlone {
+		if c := cmp.Or(findVerb(findNoun(ctl, first), words[1]), findVerb(findNoun(ctl, words[1]), first)); c != nil {
+			return c, words[2:]
+		}
+	}
+	noun := findNoun(ctl, first)
+	switch {
+	case noun != nil && !standsAlone:
+		return nil, nil
+	case usualCommands[first] != "":
+		c, _, _ := root.Find(strings.Fields(usualCommands[first])) // a parent, if the program lacks that part
+		return c, words[1:]
+	case noun != nil:
+		return findVerb(noun, "list"), words[1:]
+	}
+	if c := cmp.Or(subcommand(ctl, first), subcommand(root, first)); c != nil && !c.HasSubCommands() {
+		return c, words[1:]
+	}
+	var found []*cobra.Command
+	for _, parent := range slices.Concat(ctl.Commands(), root.Commands()) {
+		if c := findVerb(parent, first); c != nil && !c.HasSubCommands() {
+			found = append(found, c)
+		}
+	}
+	if len(found) != 1 {
+		return nil, nil
+	}
+	return found[0], words[1:]
+}
+
+// subcommand returns the listed subcommand with a name, or nil. parent may be nil.
+func subcommand(parent *cobra.Command, name string) *cobra.Command {
+	if parent == nil {
+		return nil
+	}
+	for _, c := range parent.Commands() {
+		if c.Name() == name && c.IsAvailableCommand() {
+			return c
+		}
+	}
+	return nil
+}
+
+func findNoun(ctl *cobra.Command, word string) *cobra.Command {
+	singular := strings.TrimSuffix(word, "s")
+	if c := subcommand(ctl, cmp.Or(usualNouns[singular], singular)); c != nil && c.HasSubCommands() {
+		return c
+	}
+	return nil
+}
+
+func findVerb(noun *cobra.Command, word string) *cobra.Command {
+	for _, name := range append([]string{word}, usualVerbs(word)...) {
+		if c := subcommand(noun, name); c != nil {
+			return c
+		}
+	}
+	return nil
+}
+
+// serveHint returns the hint for a flag that other brokers have, or "".
+func serveHint(flag string) string {
+	switch flag {
+	case "p", "port", "host", "bind":
+		return "write the address as a URL: --listen tcp://localhost:1883, or tcp://:1883 for all machines"
+	case "c":
+		return "did you mean --config? `myelin config import` translates a file of Mosquitto"
+	case "v", "verbose", "debug":
+		return "did you mean --log-level debug?"
+	}
+	return ""
+}
