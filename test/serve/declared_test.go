@@ -125,11 +125,16 @@ func TestADeclarationBelongsToTheUserWhoHadItsClientThen(t *testing.T) {
 		s.dial(0, "hub", client.Options{ClientID: "hub"})
 		s.showsValue("user:hub", "Smoke on with 0 points")
 
+		removed := s.declarer(0, "removed")
+		s.send(removed, "homeassistant/binary_sensor/x/config", `{"stat_t": "devices/removed/x", "dev_cla": "smoke"}`, false)
+		s.send(removed, "devices/removed/x", "ON", false)
+		s.ctl("user-remove", values{"user": "removed"})
 		s.stop()
 		for node := range s.nodes { // as after a crash, only the history has the declarations
 			os.Remove(filepath.Join(s.dataOf(node), "declarations.jsonl"))
 		}
 		s.start()
 		s.showsValue("user:hub", "Smoke on with 0 points")
+		s.lists(values{"match": "Smoke"}, "")
 	})
 }

@@ -141,3 +141,9 @@ func SourcesOfState(entities []*Entity) map[string]bool {
 	}
 	return fields
 }
+
+// FollowsChanges reports whether Online depends only on the changes of its values. If the latest of several sources
+// decides, a repetition counts too.
+func FollowsChanges(entities []*Entity) bool {
+	return !slices.ContainsFunc(entities, func(e *Entity) bool { return len(e.Availability) > 1 && e.Mode != "all" && e.Mode != "any" })
+}

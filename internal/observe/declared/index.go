@@ -266,7 +266,7 @@ func (x *Index) ChangedSince(before *Index) map[string]*Entity {
 	changed := maps.Clone(x.fields)
 	maps.DeleteFunc(changed, func(field string, e *Entity) bool {
 		old := before.fields[field]
-		return old != nil && old.Source == e.Source && old.Unit == e.Unit
+		return old != nil && old.Source == e.Source && old.Unit == e.Unit && old.owner.sender.User == e.owner.sender.User
 	})
 	return changed
 }

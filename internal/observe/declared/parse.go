@@ -186,9 +186,12 @@ var sharedOptions = [][]string{
 	{"payload_not_available", "pl_not_avail"},
 }
 
-// alarmObjects has the class of a binary sensor that declares none, by its exact identifier in the topic. Some gateways
-// leave the class out, and a rule for all detectors must not miss these.
-var alarmObjects = map[string]string{"smoke_alarm": "smoke", "co_alarm": "carbon_monoxide", "gas_alarm": "gas"}
+// alarmObjects has the class of a binary sensor whose declaration names no hazard, by its exact identifier in the
+// topic and its declared class. A rule for all detectors must not miss these.
+var alarmObjects = map[string]string{
+	"smoke_alarm": "smoke", "co_alarm": "carbon_monoxide", "co safety": "carbon_monoxide",
+	"gas_alarm": "gas", "combustible_gas_status": "gas", "toxic_gas_status": "gas",
+}
 
 // add adds the values of one component. device has the options of a whole device, or is nil.
 func (d *Declaration) add(component, object string, o, device options) {
@@ -206,8 +209,8 @@ func (d *Declaration) add(component, object string, o, device options) {
 		Minor: o.text("entity_category", "ent_cat") != "" || strings.EqualFold(o.text("enabled_by_default", "en"), "false"),
 	}
 	e.Name = cmp.Or(o.name(), titleOf(e.Class), titleOf(object), "Value")
-	if component == "binary_sensor" && e.Class == "" {
-		e.Class = alarmObjects[strings.ToLower(object)]
+	if component == "binary_sensor" {
+		e.Class = cmp.Or(alarmObjects[strings.TrimSpace(strings.ToLower(object)+" "+e.Class)], e.Class)
 	}
 	e.Expiry = o.seconds("expire_after", "exp_aft")
 	e.OffDelay = o.seconds("off_delay", "off_dly")

@@ -95,10 +95,23 @@ func (d *declarations) readHistory(ctx context.Context, from int64) error {
 
 // hearRecorded takes a declaration from the history. It reports an error unless this process has done so before.
 func (d *declarations) hearRecorded(m current.Message, then *logins) {
+	if user, _ := then.userOf(m.Client); d.api.table != nil && d.api.table.User(user) == nil && d.api.table.Removal(user) != nil {
+		d.skipUntil(m.Millis) // the removal of a user removes its declarations
+		return
+	}
 	isFirstReading := d.beforeRefill.Load() && m.Millis < d.feed.started
 	if err := d.put(&m, then); err != nil && isFirstReading {
 		d.reportIgnored(&m, err)
 	}
+}
+
+// skipUntil stores that the history has been read up to a time, although no declaration has changed.
+func (d *declarations) skipUntil(millis int64) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.period.Until = max(d.period.Until, millis)
+	d.saved = math.MaxUint64 // no revision
+	d.signal()
 }
 
 // keep applies and stores the changes, until ctx ends.

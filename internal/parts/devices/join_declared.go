@@ -78,8 +78,8 @@ func (j *declaredJoin) senderOf(d *declared.Device) int32 {
 		}
 		switch sender := j.rowOfSender(v.Sender); {
 		case sender < 0:
-		case sender == declarer:
-			return sender
+		case sender == declarer, v.Sender.Client == d.From.Client && declarer >= 0: // that client may have another user by now
+			return declarer
 		default:
 			found = sender
 		}

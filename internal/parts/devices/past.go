@@ -66,6 +66,7 @@ type subject struct {
 
 	declarations *declared.Index
 	sender       current.Sender // of its messages
+	gateway      *subject       // nil unless the device is behind one
 	stays        []stay
 	first        int64 // when its first connection ever began, if that is in the period
 	traced       bool  // stays has been read from the history
@@ -77,6 +78,7 @@ func (r *roster) subject(e *entry) *subject {
 	connected := e
 	if e.isBehindGateway() && e.parent != 0 {
 		connected = &r.all[e.parent-1]
+		x.gateway = r.subject(connected)
 	}
 	x.sender = current.Sender{Client: connected.ID, User: connected.User}
 	for _, m := range r.members(e) {
@@ -143,13 +145,14 @@ func (a *API) trace(ctx context.Context, some []*subject, from time.Time) error 
 	if h == nil {
 		return nil
 	}
+	some = withGateways(some)
 	of := newSenders()
 	byKey := map[string]*subject{}
 	var zigbee, declaring []*subject
 	for _, x := range some {
 		if x.source == fromZigbee {
 			zigbee = append(zigbee, x)
-		} else if x.source == fromDeclaration && x.rare.hasAvailability {
+		} else if x.source == fromDeclaration && x.rare.hasAvailability && declared.FollowsChanges(x.declared().entities) {
 			declaring = append(declaring, x)
 		} else if (x.source == fromUser || x.source == fromClient) && a.recordsPresence() {
 			byKey[x.addPresence(of)] = x
@@ -176,7 +179,11 @@ func (a *API) trace(ctx context.Context, some []*subject, from time.Time) error 
 			return err
 		}
 	}
-	return cmp.Or(traceZigbee(ctx, h, zigbee, from), a.traceDeclared(ctx, h, declaring, from))
+	err := cmp.Or(traceZigbee(ctx, h, zigbee, from), a.traceDeclared(ctx, h, declaring, from))
+	for _, x := range some {
+		x.markAbsentGateway()
+	}
+	return err
 }
 
 // addConnection records the client identifier of a presence message and, if the connection has ended, its period. x may

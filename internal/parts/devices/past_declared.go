@@ -86,13 +86,10 @@ func (c stateChanges) setStays(x *subject) {
 	slices.SortStableFunc(all, func(a, b current.Value) int { return a.Changed.Compare(b.Changed) })
 	values := declared.Values{}
 	for i, v := range all {
-		v.At = v.Changed
 		values[v.Field] = &v
 		s := stay{from: v.Changed.UnixMilli(), to: time.Now().Add(day).UnixMilli()}
 		if i+1 < len(all) {
 			s.to = all[i+1].Changed.UnixMilli()
-		} else if x.rare.cutOff { // a gateway without a will leaves its devices available
-			s.unknown = s.to - max(x.Since*1000, s.from)
 		}
 		if s.from >= x.known && values.Online(entities).Text == declared.On {
 			x.stays = append(x.stays, s)

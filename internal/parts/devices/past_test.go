@@ -1,6 +1,7 @@
 package devices
 
 import (
+	"fmt"
 	"os"
 	"testing"
 	"testing/synctest"
@@ -41,4 +42,17 @@ func TestMessagesFromTheFutureAreNotHidden(t *testing.T) {
 			t.Errorf("the last sign of life is from %v, want %v", got, now)
 		}
 	})
+}
+
+func TestADeviceIsUnknownWhileItsGatewayIsAway(t *testing.T) {
+	gateway := &subject{traced: true, stays: []stay{{from: 30, to: 60, unknown: 10}, {from: 0, to: 20}, {from: 60, to: 90}}}
+	x := &subject{entry: new(entry), gateway: gateway, traced: true, stays: []stay{{from: 80, to: 200}, {from: 0, to: 70}}}
+	x.markAbsentGateway()
+	got := ""
+	for _, g := range x.line(time.UnixMilli(0), time.UnixMilli(100)).Gaps {
+		got += fmt.Sprintf("%d-%d %v; ", g.From.UnixMilli(), g.To.UnixMilli(), g.Unknown)
+	}
+	if want := "20-30 true; 50-60 true; 70-80 false; 90-100 true; "; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
 }
