@@ -224,7 +224,8 @@ func group(c *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return c.Help()
 	}
-	return withCode(exitUsage, unknownCommand{c, args[0]}, commandHint(c, args[0]))
+	err := fmt.Errorf("unknown command %q for %s", args[0], c.CommandPath())
+	return withCode(exitUsage, unknownCommand{err, c}, commandHint(c, args[0]))
 }
 
 // NoArgs refuses arguments that are not flags.
@@ -266,6 +267,8 @@ func WantArgs(least, most int) cobra.PositionalArgs {
 			return Usage(c.CommandPath()+" needs a command, such as list", fmt.Sprintf("`%s --help` lists them", c.CommandPath()))
 		case c.HasSubCommands():
 			return group(c, args)
+		case most == 0 && c.Annotations[annotPresentName] != "" && usualVerbs(args[0]) != nil: // as in `clients show`
+			return withCode(exitUsage, unknownCommand{NoArgs(c, args), c}, hint)
 		case len(args) > most && most > least:
 			return misuse(hint, "%s takes at most %s, got %d", c.CommandPath(), phrase.Count(most, "argument"), len(args))
 		}
@@ -300,5 +303,8 @@ func flagError(c *cobra.Command, err error) error {
 			hint = cmp.Or(serveHint(unknown.GetSpecifiedName()), hint)
 		}
 	}
-	return Usage(err.Error(), hint)
+	if !c.HasParent() || c.Name() == "ctl" { // the flag may precede a guessed command
+		err = unknownCommand{err, c}
+	}
+	return withCode(exitUsage, err, hint)
 }

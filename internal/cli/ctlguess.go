@@ -29,6 +29,10 @@ func usualVerbs(word string) []string {
 		return []string{"remove"}
 	case "prune", "clear", "clean", "purge", "flush", "wipe", "reset":
 		return []string{"prune", "remove"}
+	case "passwd":
+		return []string{"password"}
+	case "validate":
+		return []string{"check"}
 	case "kick", "kill":
 		return []string{"disconnect"}
 	}
@@ -91,6 +95,9 @@ func withVerbHint(c *cobra.Command, args []string, err error) error {
 
 // commandHint returns the hint for a word that is not a subcommand of c.
 func commandHint(c *cobra.Command, word string) string {
+	if hint := missingCommandHint(word); hint != "" && (!c.HasParent() || c.Name() == "ctl" || c.Name() == "broker") {
+		return hint
+	}
 	var names []string
 	for _, sub := range c.Commands() {
 		if sub.IsAvailableCommand() {

@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -14,14 +13,10 @@ import (
 
 // People guess commands from other brokers' tools. A guess never runs, but its error shows the line that works.
 
-// unknownCommand is the error for a word that is no subcommand of parent.
+// unknownCommand is the error for a command line that goes on with no subcommand of parent.
 type unknownCommand struct {
+	error
 	parent *cobra.Command
-	word   string
-}
-
-func (e unknownCommand) Error() string {
-	return fmt.Sprintf("unknown command %q for %s", e.word, e.parent.CommandPath())
 }
 
 // usualNouns has our noun for those of other programs.
@@ -43,13 +38,10 @@ func (p Process) withWorkingLine(err error) error {
 	if !isUnknown {
 		return err
 	}
-	words := p.Args
-	if words[0] == "ctl" {
-		words = words[1:]
-	}
+	words := commandFirst(p.Args)
 	p.Args = nil // so that all commands are built
 	meant, rest := lookUp(rootCommand(p), words)
-	if meant == nil {
+	if meant == nil || meant.CommandPath() == unknown.parent.CommandPath() {
 		return err
 	}
 	line := meant.CommandPath()
@@ -61,6 +53,17 @@ func (p Process) withWorkingLine(err error) error {
 		line += " " + phrase.ShellWord(word)
 	}
 	return withCode(exitUsage, unknown, "did you mean `"+line+"`?")
+}
+
+// commandFirst removes ctl from a command line, and moves the leading flags that choose a broker to its end.
+func commandFirst(words []string) []string {
+	switch {
+	case len(words) > 1 && words[0] == "ctl":
+		return commandFirst(words[1:])
+	case len(words) > 2 && strings.HasPrefix(words[0], "--") && slices.Contains(ctlFlags(), words[0][2:]):
+		return slices.Concat(commandFirst(words[2:]), words[:2])
+	}
+	return words
 }
 
 // lookUp returns the command that some words mean, or nil, and the remaining words.
@@ -76,7 +79,10 @@ func lookUp(root *cobra.Command, words []string) (_ *cobra.Command, rest []strin
 	noun := findNoun(ctl, first)
 	switch {
 	case noun != nil && !standsAlone:
-		return nil, nil
+		if subcommand(root, first) != nil {
+			return nil, nil
+		}
+		return noun, []string{"--help"}
 	case usualCommands[first] != "":
 		c, _, _ := root.Find(strings.Fields(usualCommands[first])) // a parent, if the program lacks that part
 		return c, words[1:]
@@ -137,6 +143,19 @@ func serveHint(flag string) string {
 		return "did you mean --config? `myelin config import` translates a file of Mosquitto"
 	case "v", "verbose", "debug":
 		return "did you mean --log-level debug?"
+	}
+	return ""
+}
+
+// missingCommandHint returns the hint for a command that other brokers have and Myelin leaves to the system, or "".
+func missingCommandHint(word string) string {
+	switch word {
+	case "stop", "restart":
+		return "end `myelin serve` with Ctrl-C, or run `sudo systemctl " + word + " myelin`; `myelin ctl broker reload` applies settings"
+	case "log", "logs":
+		return "`myelin serve` logs to standard error or to log.file; `journalctl -u myelin` shows the log of the service"
+	case "import":
+		return "there are `myelin ctl user import`, `myelin config import` and `myelin store import`"
 	}
 	return ""
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/access/acl"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
 // rulesFile returns the path of a listener's acl_file, or "".
@@ -91,7 +92,8 @@ func (c *conversion) keepOnlyRulesOf(first *listener, remedy error) {
 
 // mergeRules returns a policy in which each rule applies only to the listeners that had it.
 func (c *conversion) mergeRules(policies map[string]*acl.Policy) []byte {
-	b := []byte("# Created by `myelin config import`. The first matching rule decides; see docs/tasks/authorization.md.\nrules:\n")
+	b := []byte("# Created by `myelin config import`. The first matching rule decides; see docs/tasks/authorization.md.\n" +
+		"# A session from `store import` has the listener mosquitto:PORT until its client returns.\nrules:\n")
 	everything := allTopics(policies)
 	isWritten := map[string]bool{}
 	for _, l := range c.open {
@@ -115,16 +117,19 @@ func (c *conversion) mergeRules(policies map[string]*acl.Policy) []byte {
 				"It now allows nothing, or denies its whole branch", n)
 		}
 	}
-	return appendRule(b, acl.Rule{Allow: true, Subscribe: true, Topics: everything, When: `listener == ""`},
-		"a session from `store import` collects messages; the rules above decide when its client returns")
+	return b
 }
 
 // conditionFor returns the condition that selects the listeners with a file of rules.
 func (c *conversion) conditionFor(file string) string {
 	var urls []string
 	for _, l := range c.open {
-		if c.rulesFile(l) == file {
-			urls = append(urls, l.url)
+		if c.rulesFile(l) != file {
+			continue
+		}
+		urls = append(urls, l.url)
+		if l.port != "0" && !slices.ContainsFunc(c.open, func(other *listener) bool { return other != l && other.port == l.port }) {
+			urls = append(urls, store.ImportedListener+l.port)
 		}
 	}
 	return "listener in " + quoteAll(urls)

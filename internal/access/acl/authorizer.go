@@ -6,6 +6,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/access/identity"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
 // Authorizer implements broker.Authorizer. It combines a policy, which can be replaced at any time, with each client's
@@ -124,6 +125,10 @@ func (a *Authorizer) Access(q *broker.AccessRequest, done func()) broker.Decisio
 	if _, lost := c.Grant.(broker.UnknownGrant); lost && !d.Matched && !d.Allow {
 		d.Allow = true
 		d.Rule = "the client's own rules"
+	}
+	if !d.Allow && strings.HasPrefix(c.Listener, store.ImportedListener) && !now.policy.judgesImported(c.Listener) {
+		d.Allow = true
+		d.Rule = "the client has not connected since its import"
 	}
 	if now.filter && q.Action == broker.Subscribe && !d.Allow {
 		// The messages that the client may not read are dropped on delivery.

@@ -91,7 +91,7 @@ func TestFaultsOfGrants(t *testing.T) {
 		`[{"allow":"both","topics":["a"],"users":["x"]}]`: "unknown field",
 		`[{"allow":"both","topics":["a"],"qos":3}]`:       "rule 1: qos must be",
 		`[] []`: "there is text after",
-		"[" + strings.Repeat(`{"allow":"both","topics":["a"]},`, 100) + `{"allow":"both","topics":["a"]}]`: "at most 100",
+		"[" + strings.Repeat(`{"allow":"both","topics":["a"]},`, 1000) + `{"allow":"both","topics":["a"]}]`: "at most 1000",
 	} {
 		if p, err := ParseGrant("token", []byte(text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v %v, want %s", text, p, err, want)

@@ -2,12 +2,14 @@ package acl
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/readable"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -30,7 +32,7 @@ func parseMosquitto(name string, text []byte) (*Policy, fault.Faults) {
 	if len(m.faults) > 0 {
 		return nil, m.faults
 	}
-	p := &Policy{Name: name, rules: slices.Concat(m.rules[:]...)}
+	p := &Policy{Name: name, isMosquitto: true, rules: slices.Concat(m.rules[:]...)}
 	p.finish(nil)
 	return p, nil
 }
@@ -137,4 +139,21 @@ func (p *Policy) AsYAMLRules(when string) (all []Rule, narrowed []int) {
 		all = append(all, x)
 	}
 	return all, narrowed
+}
+
+var importedListener = regexp.MustCompile(store.ImportedListener + `\d+`)
+
+func (p *Policy) noteImported(condition string) {
+	for _, listener := range importedListener.FindAllString(condition, -1) {
+		if p.imported == nil {
+			p.imported = map[string]bool{}
+		}
+		p.imported[listener] = true
+	}
+}
+
+// judgesImported reports whether p has the rules that Mosquitto had for an imported session. Other rules may depend on
+// what only the client's next connection tells, so the session collects all messages until then. p may be nil.
+func (p *Policy) judgesImported(listener string) bool {
+	return p != nil && (p.isMosquitto || p.imported[listener])
 }

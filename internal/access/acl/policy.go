@@ -22,6 +22,9 @@ type Policy struct {
 	tests []test
 	named []string // in a grant: the roles that the client's credentials name
 
+	isMosquitto bool
+	imported    map[string]bool // the listeners of imported sessions that a condition names
+
 	known []string            // roles that the file declares
 	users map[string]*roleSet // by user name; other users have no roles
 	lines struct{ users, roles map[string]int }
@@ -332,6 +335,7 @@ func (r *rule) why(m mismatch, q *Query) string {
 // finish prepares the policy for decisions once all rules have been added. roles maps user names to their roles.
 func (p *Policy) finish(roles map[string][]string) {
 	for _, r := range p.rules {
+		p.noteImported(r.When)
 		r.label = r.File + ":" + strconv.Itoa(r.Line)
 		if r.Name != "" {
 			r.label = r.Name + " (" + r.label + ")"

@@ -97,3 +97,6 @@ func ParseConnection(b []byte) (c Connection, err error) {
 	}
 	return c, nil
 }
+
+// ImportedListener, followed by Mosquitto's port, is the listener of an imported session until its client returns.
+const ImportedListener = "mosquitto:"

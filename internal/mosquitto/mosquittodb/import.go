@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -167,6 +168,9 @@ func (i *importer) session(s *session) (*disk.SessionLine, error) {
 	l.Expiry = cmp.Or(s.expiry, math.MaxUint32)     // in version 5, 0 also means never
 	if !s.stale && !s.unsure && !i.TrustClientIDs { // else it goes to the first user that connects
 		l.User = s.user
+	}
+	if !s.unsure && !i.TrustClientIDs { // so that messages which the client may not read take no room in its queue
+		l.Connection = &disk.ConnectionLine{Username: l.User, Listener: fmt.Sprint(store.ImportedListener, s.port)}
 	}
 	if s.ends > 0 {
 		l.Detached = when(max(0, min(i.now, s.ends-int64(s.expiry))))

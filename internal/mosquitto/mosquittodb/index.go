@@ -33,6 +33,7 @@ type place struct {
 type session struct {
 	id     string
 	user   string
+	port   int   // of its listener; 0: unknown
 	stale  bool  // user belongs to another client, and this one had none
 	unsure bool  // user may belong to another client, or the file has no users
 	ends   int64 // when it expires, in Unix seconds; 0: never, or its client was connected

@@ -238,8 +238,11 @@ func (r *record) client(version uint32) (*session, error) {
 	b := r.fixed(client5Size)
 	clientSize := size16(b, 14)
 	userSize := 0
+	port := 0
 	if version > 5 {
-		userSize = size16(r.fixed(client6Size), 18)
+		longer := r.fixed(client6Size)
+		port = size16(longer, 16)
+		userSize = size16(longer, 18)
 		padding := len(r.rest) - clientSize - userSize // none from 32-bit machines that align to 4 bytes
 		if padding != 4 && padding != 0 {
 			r.fail("a client's record has %d bytes, and its parts do not fit", len(r.body))
@@ -251,5 +254,5 @@ func (r *record) client(version uint32) (*session, error) {
 	if !utf8.ValidString(client) || strings.ContainsRune(client, 0) || !utf8.ValidString(user) {
 		r.fail("client %q or its user %q is not valid text", client, user)
 	}
-	return &session{id: client, user: user, stale: stale, ends: unixTime(b), expiry: binary.BigEndian.Uint32(b[8:])}, r.err
+	return &session{id: client, user: user, port: port, stale: stale, ends: unixTime(b), expiry: binary.BigEndian.Uint32(b[8:])}, r.err
 }

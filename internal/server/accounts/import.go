@@ -92,7 +92,7 @@ func (f *importFile) count(x *item) {
 	f.chosen++
 	if f.chosen == maxChosen+1 {
 		f.faults = append(f.faults, atLine(x.line, "there are too many passwords to hash",
-			fmt.Sprintf("import at most %d at a time, or leave them out to have them generated", maxChosen)))
+			fmt.Sprintf("import at most %d at a time, or their hashes", maxChosen)))
 	}
 }
 
