@@ -8,11 +8,11 @@ import (
 	"testing"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write the table of radios in docs/reference/compare.md anew")
+var rewrite = flag.Bool("rewrite", false, "write the table of radios in docs/concepts/mqtt-and-http.md anew")
 
 // TestDocumentedRadios: the document has the parameters of the estimates, with their sources.
 func TestDocumentedRadios(t *testing.T) {
-	const name, begin, end = "../../../docs/reference/compare.md", "| radio | parameter | value | source |\n", "\nSources: "
+	const name, begin, end = "../../../docs/concepts/mqtt-and-http.md", "| radio | parameter | value | source |\n", "\nSources: "
 	var b strings.Builder
 	b.WriteString(begin + "| --- | --- | --- | --- |\n")
 	for _, x := range Radios() {
