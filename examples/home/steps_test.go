@@ -307,14 +307,14 @@ func (p *process) awaitLine(pattern string) string {
 	}
 }
 
-// TestTutorial: docs/tasks/home.md shows the programs as they are, and they are short.
+// TestTutorial: docs/tasks/home.md links to each step. Its listings are the programs as they are, and are short.
 func TestTutorial(t *testing.T) {
 	const document = "../../docs/tasks/home.md"
 	old, err := os.ReadFile(document)
 	if err != nil {
 		t.Fatal(err)
 	}
-	shown := 0
+	shown := bytes.Count(old, []byte("(../../examples/home/steps/"))
 	block := regexp.MustCompile("(?s)\\(\\.\\./\\.\\./examples/home/steps/([\\w/.]+)\\)\n\n```(\\w+)\n(.*?)```\n")
 	text := block.ReplaceAllStringFunc(string(old), func(found string) string {
 		m := block.FindStringSubmatch(found)
@@ -325,7 +325,6 @@ func TestTutorial(t *testing.T) {
 		if n := bytes.Count(code, []byte("\n")); n >= 60 {
 			t.Errorf("%s has %d lines, but steps have less than 60", m[1], n)
 		}
-		shown++
 		return strings.TrimSuffix(found, m[3]+"```\n") + string(code) + "```\n"
 	})
 	if steps, err := filepath.Glob("steps/*"); err != nil || len(steps) != shown {

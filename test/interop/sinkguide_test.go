@@ -23,7 +23,7 @@ func TestFillingADatabaseFromTheHistory(t *testing.T) {
 		`$__timeGroupAlias("time", $__interval)`, `(extract(epoch FROM "time") * 1000)::bigint`, `$__timeFilter("time")`, "true",
 	).Replace(readAll(t, "../../docs/tasks/sinks.md"))
 	find := func(pattern string) string { return regexp.MustCompile(pattern).FindString(guide) }
-	b := newSinkBroker(t, noWeb+"history: {topics: ['zigbee2mqtt/+']}\n"+find("sinks:\n  - name: fill[^`]*")+
+	b := newSinkBroker(t, noWeb+"history: {topics: ['zigbee2mqtt/+']}\n"+find("sinks:[^\n]*\n  - name: fill[^`]*")+
 		fmt.Sprintf("  - {name: live, topics: [new], postgres: {url: 'postgres://myelin@%s/postgres', password: hunter2}}", db.tcp))
 	b.start()
 	m := connectMeter(t, b)

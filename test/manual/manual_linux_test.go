@@ -90,7 +90,8 @@ func TestStalePagesFail(t *testing.T) {
 		"sh\nmyelin ctl sub -t a --no-such-flag\n",
 		"sh\nmyelin ctl user password unknown | cat\n",
 		"sh\ndocker compose exec myelin /myelin ctl open --no-such-flag\n",
-		"yaml\nhistory: {retention: 1d}\n",
+		"yaml\nhistory: {retention: 1d} # replace this section\n",
+		"yaml\nlimits: {max_connections: 5} # add at the end\n",
 		"yaml\nprobes: [{name: a, kind: ping}]\n",
 	} {
 		if out, err := follow(t, "stale", "```"+block+"```\n"); err == nil || !strings.Contains(out, "the page begins") {

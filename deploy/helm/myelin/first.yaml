@@ -1,4 +1,4 @@
-# A broker for a local network. `myelin serve --help` lists all settings.
+# A broker for a local network. docs/reference/configuration.md lists all settings.
 
 listeners:
   - tls://:8883

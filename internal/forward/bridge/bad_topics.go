@@ -12,6 +12,7 @@ import (
 // without being sent, except for an occasional retry.
 
 const (
+	// A barred topic is tried again after firstBar, then at least every longestBar, and after a restart.
 	firstBar, longestBar = time.Minute, 15 * time.Minute
 	barAfter             = 3
 	maxBadTopics         = 4096

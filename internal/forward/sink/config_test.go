@@ -102,7 +102,7 @@ func TestGuide(t *testing.T) {
 	must(t, os.WriteFile(filepath.Join(folder, "influx-token"), []byte("t\n"), 0o600))
 	env := map[string]string{"DB_PASSWORD": "p", "HOOK_URL": "https://hooks.example/abc"}
 	specs := map[string]forward.Spec{}
-	for _, m := range regexp.MustCompile("(?s)```yaml\n.*?sinks:\n(.*?)```").FindAllStringSubmatch(string(guide), -1) {
+	for _, m := range regexp.MustCompile("(?s)```yaml\n.*?sinks:[^\n]*\n(.*?)```").FindAllStringSubmatch(string(guide), -1) {
 		all, faults := read(t, m[1])
 		must(t, faults.Err())
 		for i := range all {

@@ -58,7 +58,7 @@ func (a *API) Extend(o *api.Options) {
 			"List the messages, commands and connections of a device, newest first.", a.activity),
 		api.Op("watch-device", http.MethodPost, "/monitor/stored-probes/device", api.Admin,
 			"Alert when a device is gone, or when one of its values is out of bounds or not updated. "+
-				"It stores a probe, which remove-probe removes.", a.watchDevice),
+				"It stores a probe, which you can remove like any other.", a.watchDevice),
 	} {
 		if a.monitor != nil { // only its node knows what the probes hear
 			x.Node = a.monitor.NodeOf

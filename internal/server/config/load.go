@@ -105,7 +105,7 @@ func (l *loader) readEnv(env []string) {
 		at := Fault{Where: name}
 		switch i := slices.Index(l.env, name); {
 		case i < 0:
-			l.fault(at, "no such setting", fault.Suggest(name, l.env, "`myelin serve --help` lists the names"))
+			l.fault(at, "no such setting", fault.Suggest(name, l.env, "docs/reference/configuration.md lists the names"))
 		case l.keys[i].Kind == URLs || l.keys[i].Kind == setting.Texts:
 			for item := range strings.SplitSeq(v, ",") {
 				l.put(l.keys[i], strings.TrimSpace(item), at)
@@ -132,7 +132,7 @@ func (l *loader) readFlags(flags []Flag) {
 		if i := slices.Index(l.flags, f.Name); i >= 0 {
 			l.put(l.keys[i], f.Value, at)
 		} else {
-			l.fault(at, "no such setting", fault.Suggest(f.Name, l.flags, "`myelin serve --help` lists the flags"))
+			l.fault(at, "no such setting", fault.Suggest(f.Name, l.flags, "docs/reference/configuration.md lists the flags"))
 		}
 	}
 }

@@ -49,7 +49,7 @@ page_service() {
 
 page_home-assistant() {
 	secrets /mnt/supervisor.token
-	check() { "$PROGRAM" config check --config "$1" --identity-enabled --auth-http-token-file /mnt/supervisor.token; }
+	check() { check_settings "$1" --auth-http-token-file /mnt/supervisor.token; }
 }
 
 page_from-emqx() {
@@ -144,11 +144,6 @@ page_history() {
 }
 
 page_leaf() { secrets leaf.password; }
-
-page_limits() {
-	echo '{roles: [sensors], rules: [{allow: both, roles: [sensors], topics: a}]}' >rules.yaml
-	export MYELIN_AUTHORIZATION_POLICY=rules.yaml
-}
 
 page_metrics() {
 	first_broker

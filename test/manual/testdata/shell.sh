@@ -98,8 +98,19 @@ check() {
 	"- "*) "$PROGRAM" ctl role set checked --file "$1" --dry-run ;;
 	roles:*) "$PROGRAM" config check --authorization-policy "$1" ;;
 	location:* | defaults:* | probes:* | status:* | agents:* | notify:* | alerts:* | maintenance:*) check_monitor "$1" ;;
-	*) "$PROGRAM" config check --config "$1" ;;
+	*) check_settings "$1" ;;
 	esac
+}
+
+# check_settings checks a block that names its file by itself, and any other as a part of the generated file.
+check_settings() {
+	local file=$1
+	if [[ $file == block* ]]; then
+		[ -e /mnt/generated.yaml ] || "$PROGRAM" init --key ecdsa --config /mnt/generated.yaml >/dev/null
+		python3 "$REPOSITORY/test/manual/testdata/paste.py" /mnt/generated.yaml "$file" >pasted.yaml
+		file=pasted.yaml
+	fi
+	"$PROGRAM" config check "$file" "${@:2}"
 }
 
 # check_monitor checks a file with a location as that of another machine, and any other as that of the broker.

@@ -9,6 +9,7 @@ import (
 )
 
 const (
+	// scrubPeriod is how often a node checks its copy of the log for damage.
 	scrubPeriod = 30 * time.Second
 	// scrubShare is the minimum ratio of the pause between two scrubs to the duration of a scrub.
 	scrubShare = 200
