@@ -56,7 +56,7 @@ func (f *flow) admitRetained(t *transfer, m *forward.Message, local string) bool
 	l := f.link
 	c := &l.catchUp
 	mayBeQueued := f.from.mayHaveQueued(t.Publish)
-	isNeedless := l.isNeedlessCopy(m, local, mayBeQueued)
+	isNeedless := f.isNeedlessCopy(m, local, mayBeQueued)
 	if !slices.ContainsFunc(c.twoWay, func(s packet.Subscription) bool { return topic.Match(s.Filter, m.Topic) }) {
 		return !isNeedless
 	}
@@ -68,6 +68,7 @@ func (f *flow) admitRetained(t *transfer, m *forward.Message, local string) bool
 	switch {
 	case hasMark(&m.Message, local, f.to):
 		t.returns = t.returns || (mayBeCopy && !x.isLeaving && f.hasLostOwn(m, local))
+		isNeedless = isNeedless || (mayBeCopy && !t.returns) // the bridge has asked for it, so it shows no loop
 	case isNeedless:
 		x.isInDoubt = x.isInDoubt || x.isLeaving
 	case mayBeCopy && x.isLeaving && l.leaf != nil: // without marks, a leaf cannot recognize its own older message

@@ -28,6 +28,29 @@ func TestRetainedMessagesWithQoS0ArriveAfterAnOutage(t *testing.T) {
 	})
 }
 
+func TestACopyDoesNotReplaceTheNewStateOfItsWriter(t *testing.T) {
+	eachProtocol(t, func(t *testing.T, edge, hub site, o Settings) {
+		o.Both = rules("#")
+		o.CleanSession = true
+		hub.retain("door", 1, "closed")
+		hub.retain("lost", 1, "kept")
+		l := edge.bridge(o, hub.url)
+		stop := run(t, l)
+		edge.retained("door")
+		edge.retained("lost")
+		stop()
+		hub.retain("door", 1, "open")
+		hub.retain("lost", 1, "")
+		there := hub.watch("door")
+		there.expect("open")
+		run(t, l)
+		hub.retained("lost")
+		edge.publish("door", 1, "end")
+		there.expect("end")
+		wait.Until(t, "the new state", func() bool { return l.retainsPayload("door", []byte("open")) })
+	})
+}
+
 // twoWayLinks runs f with a bridge and with a leaf, whose topics cross in both directions.
 func twoWayLinks(t *testing.T, f func(t *testing.T, edge, hub site, l *opened)) {
 	t.Run("bridge", func(t *testing.T) {
@@ -109,7 +132,7 @@ func TestACatchUpSkipsNoNewMessage(t *testing.T) {
 	for name, payload := range map[string]string{"changed": "new", "removed": "", "same": "old", "answer": "new"} {
 		edge.retain(name, 1, "old")
 		m := &forward.Message{Message: packet.Message{Topic: name, QoS: 1, Retain: true, Payload: []byte(payload)}}
-		if l.isNeedlessCopy(m, name, false) {
+		if (&flow{link: l.Link}).isNeedlessCopy(m, name, false) {
 			t.Errorf("%s: the message is skipped", name)
 		}
 	}

@@ -124,7 +124,8 @@ type recopy struct {
 }
 
 // isNeedlessCopy reports whether to skip a retained message from the far end. local is its topic in the local broker.
-func (l *Link) isNeedlessCopy(m *forward.Message, local string, mayBeQueued bool) bool {
+func (f *flow) isNeedlessCopy(m *forward.Message, local string, mayBeQueued bool) bool {
+	l := f.link
 	contested := l.conflicts.isFirst(m.Topic)
 	recopied := l.recopy.isFirst(m.Topic)
 	fetched := l.catchUp.burst.isFirst(m.Topic) && !mayBeQueued
@@ -136,5 +137,5 @@ func (l *Link) isNeedlessCopy(m *forward.Message, local string, mayBeQueued bool
 		// same.
 		return l.retainsPayload(local, m.Payload)
 	}
-	return contested && l.retains(local)
+	return contested && f.keepsLocal(m, local)
 }

@@ -67,7 +67,8 @@ type Link struct {
 	attempt   int
 	state     string // as the local broker has it
 	doubt     doubt
-	conflicts *retainedBurst // see trackConflicts
+	conflicts *retainedBurst  // see trackConflicts
+	yielded   map[string]bool // the local topics whose conflicts the far end has won on this connection
 	recopy    recopy
 	catchUp   catchUp
 	echoes    echoes

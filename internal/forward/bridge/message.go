@@ -50,8 +50,12 @@ func (f *flow) send(t *transfer) {
 	m := t.message()
 	r, name, excepted := l.route(f.direction, m.Topic)
 	isAdmitted := true
-	if m.Retain && f.direction == In && r != nil && !excepted {
+	switch {
+	case !m.Retain || r == nil || excepted:
+	case f.direction == In:
 		isAdmitted = f.admitRetained(t, &m, name)
+	default:
+		isAdmitted = !f.isOutdatedCopy(t, &m, name)
 	}
 	switch {
 	case excepted:

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/forward"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/topic"
 )
@@ -49,7 +50,7 @@ func (b *retainedBurst) prolong() {
 func (b *retainedBurst) hasEnded() bool { return b == nil || time.Now().After(b.end) }
 
 // trackConflicts prepares for topics on which both brokers have a retained message. In such a conflict the local
-// message wins. The bridge drops the far end's message, and sends the local message once the far end's burst of
+// message wins, unless it has come from the far end itself. The bridge sends its copies once the far end's burst of
 // retained messages is over.
 //
 // The result tracks that burst for each newly subscribed two-way rule that matches local retained messages. It is nil
@@ -59,6 +60,7 @@ func (l *Link) trackConflicts(fresh []string, handshake time.Duration) *retained
 	if l.conflicts != nil {
 		fresh = slices.Concat(fresh, l.conflicts.filters)
 	}
+	l.yielded = map[string]bool{}
 	var contested []string
 	for _, r := range l.Both {
 		covers := func(f string) bool { return topic.Covers(f, r.Remote) }
@@ -67,6 +69,27 @@ func (l *Link) trackConflicts(fresh []string, handshake time.Duration) *retained
 		}
 	}
 	return newRetainedBurst(contested, handshake)
+}
+
+// keepsLocal decides a conflict, and reports whether to skip m, the far end's message. If the far end has written the
+// topic last, the local message is only a copy, and must not replace what its writer has sent since.
+func (f *flow) keepsLocal(m *forward.Message, local string) bool {
+	kept := f.link.retainedMessage(local)
+	if !hasMark(&kept, m.Topic, f.from) || hasMark(&m.Message, local, f.to) {
+		return len(kept.Payload) > 0
+	}
+	f.link.yielded[local] = true
+	return bytes.Equal(kept.Payload, m.Payload)
+}
+
+// isOutdatedCopy reports whether an outgoing retained message has come from the far end, which needs it no longer.
+// remote is its topic there.
+func (f *flow) isOutdatedCopy(t *transfer, m *forward.Message, remote string) bool {
+	mayAwaitRelease := t.Dup() && t.QoS() == packet.ExactlyOnce
+	if len(m.User) == 0 || mayAwaitRelease || !hasMark(&m.Message, remote, f.to) {
+		return false
+	}
+	return f.link.yielded[m.Topic] || !f.link.retainsPayload(m.Topic, m.Payload)
 }
 
 // retains reports whether the local broker has a retained message for a filter.
