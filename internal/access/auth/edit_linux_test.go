@@ -34,6 +34,11 @@ func TestEditMountedAlone(t *testing.T) {
 	must(syscall.Mount(dir, dir, "", syscall.MS_BIND, ""))
 	defer func() { must(syscall.Unmount(dir, syscall.MNT_DETACH)) }()
 	must(syscall.Mount(outside, inside, "", syscall.MS_BIND, ""))
+	_, err := Edit(outside, []Change{{User: "ada", Password: []byte("secret"), Hash: SHA512}})
+	beside, _ := os.ReadDir(filepath.Dir(outside))
+	if text, _ := os.ReadFile(inside); err != nil || len(beside) != 1 || !strings.Contains(string(text), "\nada:") {
+		t.Errorf("after an edit outside: %q, %v, with the files %v", text, err, beside)
+	}
 	for _, folder := range []uintptr{0, syscall.MS_RDONLY} {
 		must(syscall.Mount("", dir, "", syscall.MS_REMOUNT|syscall.MS_BIND|folder, ""))
 		_, err := Edit(inside, []Change{{User: "ada", Password: []byte("secret"), Hash: SHA512}})

@@ -4,6 +4,7 @@ package atomicfile
 
 import (
 	"bytes"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -68,7 +69,7 @@ func isSyncUnsupported(err error) bool {
 // is safe against a full disk, but not against a power cut. The file is temporarily padded with empty lines, so its
 // format must allow them.
 func ReplaceLines(name string, text []byte, prepare func(*os.File) error) error {
-	err := Replace(name, func(f *os.File) error {
+	err := replaceKeepingFile(name, text, func(f *os.File) error {
 		errPrepare := prepare(f)
 		_, err := f.Write(text)
 		return errors.Join(errPrepare, err)
@@ -84,6 +85,35 @@ func ReplaceLines(name string, text []byte, prepare func(*os.File) error) error 
 	}
 	defer intact.Renew(name)
 	return errors.Join(overwrite(f, text), f.Close())
+}
+
+// replaceKeepingFile is like Replace, but then also writes text into the original file and gives it its name back. So
+// its access list stays, and a container that has mounted it alone sees the change. The name always has a whole text.
+func replaceKeepingFile(name string, text []byte, write func(*os.File) error) error {
+	aside := filepath.Join(filepath.Dir(name), "."+filepath.Base(name)+"."+rand.Text())
+	if runtime.GOOS == "windows" || os.Link(name, aside) != nil {
+		return Replace(name, write)
+	}
+	defer os.Remove(aside)
+	original, err := os.OpenFile(aside, os.O_WRONLY, 0)
+	if err != nil {
+		return Replace(name, write)
+	}
+	defer original.Close()
+	var standIn *os.File // locked, because an edit of it would be lost
+	err = Replace(name, func(f *os.File) (err error) {
+		standIn, _, err = Lock(f.Name())
+		return errors.Join(err, write(f))
+	})
+	defer standIn.Close()
+	if err != nil {
+		return err
+	}
+	defer intact.Renew(name)
+	if err := overwrite(original, text); err != nil {
+		return fmt.Errorf("the file is changed, but not its other links and mounts: %w", err)
+	}
+	return errors.Join(os.Rename(aside, name), SyncDir(filepath.Dir(name)))
 }
 
 // overwrite replaces the content of f with text, in place. It pads the file with empty lines, so that between any two
