@@ -138,3 +138,21 @@ func TestADeclarationBelongsToTheUserWhoHadItsClientThen(t *testing.T) {
 		s.lists(values{"match": "Smoke"}, "")
 	})
 }
+
+func TestARuleSeesADeclaredValueAsThePageDoes(t *testing.T) {
+	s := startWithDevices(t, 1)
+	defer s.stop()
+	hub := s.declarer(0, "hub")
+	s.declare(hub, "1", "Hall", `"p": "binary_sensor", "dev_cla": "motion", "off_dly": 1`)
+	s.send(hub, "devices/hub/Hall", "moving", false)
+	const note = `the declared value "Motion" has not appeared in the messages on "devices/hub/Hall"; it expects "ON" or "OFF"`
+	answers(s, "device-timeline", values{"device": "hub"}, note, func(l devices.DeviceTimeline) string { return l.Incomplete })
+	s.send(hub, "devices/hub/Hall", "ON", false)
+	s.showsValue("hub", "Motion off with 0 points")
+	s.ctl("watch-device", values{"device": "hub", "value": "Motion", "is": "detected", "interval": "1s"})
+	answers(s, "device", values{"device": "hub"}, "1", func(d devices.DeviceDetail) string {
+		s.send(hub, "devices/hub/Hall", "ON", false) // until the rule listens
+		return fmt.Sprint(len(d.Matches))
+	})
+	s.matches("hub", "Motion has been detected")
+}

@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -21,6 +22,10 @@ type Declarations interface {
 	Known(after uint64, wants func(field string) bool) (all []Known, revision uint64)
 	// TopicOf returns the topic of a field, which may have wildcards, or "" if the field is not declared.
 	TopicOf(field string) string
+	// Meaning returns what a text of a field stands for, such as open for on, or "".
+	Meaning(field, text string) string
+	// Pulse returns the time after which a field turns to another text without a message, or 0.
+	Pulse(field string) (_ time.Duration, after string)
 }
 
 // WholeHome is the filter of a rule for all detectors or batteries.
@@ -48,6 +53,25 @@ func (p *Probe) distrusts(v *reading.Reading) bool {
 	}
 	mayBeVolts := p.Subscribe == WholeHome && v.IsLowBattery(true) && !v.IsLowBattery(p.declarations.ListedName(v.Topic) != "")
 	return mayBeVolts || p.declarations.Replaces(v)
+}
+
+// endPulse notes the good value of an entry whose bad value has ended by itself. d may be nil.
+func (p *Probe) endPulse(t *deviceTable, d *device, now time.Time) {
+	if d == nil || p.declarations == nil || p.Silent > 0 || d.Value.Over || d.Value.GoodAt != 0 {
+		return
+	}
+	pulse, after := p.declarations.Pulse(d.Value.Field)
+	if end := time.UnixMilli(d.Heard).Add(pulse); pulse > 0 && now.After(end) && p.judgeText(after) == good {
+		p.noteGood(t, d, after, end)
+	}
+}
+
+// describe returns a value in the words of the page.
+func (p *Probe) describe(o *observation, text string) string {
+	if p.declarations == nil || p.Is == IsAlarm { // badWords names the hazard
+		return o.describe(text)
+	}
+	return cmp.Or(p.declarations.Meaning(o.Field, text), o.describe(text))
 }
 
 // leaveFormerTopic ends the connection if the rule's declared value has moved to another topic.

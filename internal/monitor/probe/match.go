@@ -202,7 +202,7 @@ func (p *Probe) badWords(o *observation) string {
 	}
 	var limit string
 	x, _ := reading.Number(o.Bad)
-	state := o.describe(o.Bad)
+	state := p.describe(o, o.Bad)
 	switch {
 	case o.Bad == "" && p.hasAnyField():
 		state = map[string]string{IsAlarm: "true", IsLowBattery: "low"}[p.Is]
@@ -229,7 +229,7 @@ func (p *Probe) badWords(o *observation) string {
 
 // goodWords describes the value that has ended a match.
 func (p *Probe) goodWords(o *observation) string {
-	return o.label() + " is " + cmp.Or(o.describe(o.Good), "back to normal")
+	return o.label() + " is " + cmp.Or(p.describe(o, o.Good), "back to normal")
 }
 
 // describe adds the meaning or the unit to a value.

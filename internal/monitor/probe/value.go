@@ -205,6 +205,7 @@ func (p *Probe) noteValue(t *deviceTable, v *reading.Reading, at time.Time, reta
 	delete(t.rule.cleared, name)
 	delete(t.rule.unreadable, key)
 	d := t.all[key]
+	p.endPulse(t, d, at)
 	if d == nil || d.Value.Over {
 		if verdict != bad && p.Silent == 0 {
 			return
@@ -397,6 +398,7 @@ func (r *Run) checkValues(t *deviceTable, now time.Time) error {
 	cleared := t.rule.cleared
 	t.rule.cleared = nil
 	for key, d := range t.all {
+		r.endPulse(t, d, now)
 		switch o := d.Value; {
 		case o.Over:
 			if !d.stored.known || d.stored.over {

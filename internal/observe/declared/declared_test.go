@@ -74,6 +74,7 @@ var examples = []struct{ component, declaration, payload, want string }{
 	{"device", `{"stat_t": "hub/state", "cmps": {"co_alarm": {"p": "binary_sensor", "dev_cla": "sound"}}}`, "ON", "Sound=on"},
 	{"device", `{"stat_t": "hub/state", "cmps": {"co_alarm": {"p": "switch", "name": "CO"}}}`, "ON", "CO=on"},
 	{"device", `{"stat_t": "hub/state", "cmps": {"co": {"p": "binary_sensor", "dev_cla": "safety"}}}`, "ON", "Safety=on alarm"},
+	{"binary_sensor", `{"stat_t": "hub/state", "dev_cla": "smoke"}`, "on", "Smoke=on alarm"},
 	{"button", `{"stat_t": "hub/state"}`, "1", ""},
 	{"device", `{"stat_t": "hub/state", "cmps": {"a": {"p": "sensor", "name": "A"}, "removed": {"p": "sensor"}}}`, "1", "A=1"},
 }

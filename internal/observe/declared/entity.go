@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/jinja"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
@@ -115,6 +116,17 @@ func (e *Entity) Meaning(text string) string {
 	return ""
 }
 
+// Pulse returns the time after which On ends by itself, or 0. Only a report ends an alarm or a low battery.
+func (e *Entity) Pulse() time.Duration {
+	if !e.IsBinary() || !e.isSupported || e.kind() != "value" {
+		return 0
+	}
+	return time.Duration(e.OffDelay) * time.Second
+}
+
+// HasEnded reports whether a value from the given time has turned Off by itself.
+func (e *Entity) HasEnded(at time.Time) bool { return e.Pulse() > 0 && time.Since(at) > e.Pulse() }
+
 // render parses the template each time, because parsed templates would take most of the memory.
 func (e *Entity) render(in *jinja.Input) (string, error) {
 	if e.Template == "" {
@@ -146,6 +158,10 @@ func (e *Entity) read(in *jinja.Input) (r reading.Reading, isUpdate bool) {
 	case text == e.Off:
 		r.Text = words[1]
 	case text == "None":
+	case strings.EqualFold(text, e.On): // Home Assistant ignores this, but an alarm must not depend on the case
+		r.Text = words[0]
+	case strings.EqualFold(text, e.Off):
+		r.Text = words[1]
 	case e.IsBinary():
 		return r, false
 	default:

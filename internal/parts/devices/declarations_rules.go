@@ -10,6 +10,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
+	"github.com/myelin-mqtt/myelin/internal/observe/declared"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -44,6 +45,20 @@ func (a ruleDeclarations) TopicOf(field string) string {
 	return ""
 }
 
+func (a ruleDeclarations) Meaning(field, text string) string {
+	if e := a.values.index().Entity(field); e != nil {
+		return e.Meaning(text)
+	}
+	return ""
+}
+
+func (a ruleDeclarations) Pulse(field string) (_ time.Duration, after string) {
+	if e := a.values.index().Entity(field); e != nil {
+		return e.Pulse(), declared.Off
+	}
+	return 0, ""
+}
+
 func (a ruleDeclarations) Known(after uint64, wants func(field string) bool) (all []probe.Known, revision uint64) {
 	f := a.values
 	if !f.filled.Load() {
@@ -56,6 +71,9 @@ func (a ruleDeclarations) Known(after uint64, wants func(field string) bool) (al
 		return nil, revision
 	}
 	for _, v := range f.Declared(wants) {
+		if e := f.index().Entity(v.Field); e != nil && e.HasEnded(v.At) {
+			v.Text = declared.Off
+		}
 		// Without a history, the rule itself may have heard a newer value.
 		if f.keeps(v.Topic) || after == 0 {
 			all = append(all, probe.Known{Reading: v.Reading, At: v.At})

@@ -164,6 +164,9 @@ func coverDeclared(p *monitorpart.ProbeParams, v *DeviceSeries) error {
 	}
 	for state, words := range map[string][]string{declared.On: {"true", "1"}, declared.Off: {"false", "0"}} {
 		if slices.Contains(append(words, state, v.entity.Meaning(state)), strings.ToLower(p.Is)) {
+			if state == declared.Off && v.entity.Pulse() > 0 {
+				return api.BadRequest("is: "+fault.Quote(v.Name)+" turns off by itself, without a message", "use silent")
+			}
 			p.Is = state
 			return nil
 		}
@@ -194,10 +197,13 @@ func findValue(all []DeviceSeries, device, name string) (DeviceSeries, error) {
 	return DeviceSeries{}, api.BadRequest("value: "+fault.Quote(device)+" has no value "+fault.Quote(name), "it has "+names(all))
 }
 
-// checkCondition refuses a condition that a value which is true or false can never meet.
+// checkCondition refuses a condition that a value can never meet.
 func checkCondition(v DeviceSeries, in *watchIn) error {
 	isTruth := func(text string) bool {
 		return slices.Contains([]string{"true", "false", "on", "off"}, strings.ToLower(text))
+	}
+	if v.Numeric && slices.Contains([]string{"low", "high", probe.IsLowBattery}, strings.ToLower(in.Is)) {
+		return api.BadRequest("is: "+fault.Quote(v.Name)+" is a number", "it is "+v.Value+" now; use below or above")
 	}
 	if !isTruth(v.Value) {
 		return nil

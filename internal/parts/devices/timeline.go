@@ -70,7 +70,7 @@ func (a *API) timeline(request context.Context, s *api.Server, in *timelineIn) (
 		t.Incomplete = cmp.Or(t.Incomplete, a.history.Incomplete(h, t.From, t.To))
 		t.Values = append(rest, c.finish()...)
 	}
-	t.Incomplete = cmp.Or(a.values.doubt(), found.incomplete, t.Incomplete)
+	t.Incomplete = cmp.Or(a.values.doubt(), found.incomplete, t.Incomplete, a.unreadDeclaration(x, t.Values))
 	t.Values = e.ranked(t.Values)
 	t.Total = len(t.Values)
 	if !in.All {

@@ -53,7 +53,7 @@ func (v DeviceValue) spelledOut() DeviceValue {
 	if v.Raw {
 		remarks = append(remarks, "raw, because its template is not understood")
 	}
-	if v.Low {
+	if v.Low && v.Value != "low" {
 		remarks = append(remarks, "low")
 	}
 	switch age := time.Since(v.At); {

@@ -2,6 +2,7 @@ package devices
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -79,8 +80,7 @@ func declaredSeries(v *current.Value, e *declared.Entity, values declared.Values
 	s := newSeries(v)
 	s.entity = e
 	s.Name = e.Name
-	hasEnded := e.OffDelay > 0 && time.Since(v.At) > time.Duration(e.OffDelay)*time.Second
-	if hasEnded && e.IsBinary() && !s.Alarm && !s.Low && !v.Raw { // only a report or the owner ends an alarm
+	if e.HasEnded(v.At) && !v.Raw {
 		s.Value = declared.Off
 	}
 	s.Meaning = e.Meaning(s.Value)
@@ -91,6 +91,34 @@ func declaredSeries(v *current.Value, e *declared.Entity, values declared.Values
 	hasExpired := e.Expiry > 0 && time.Since(v.At) > time.Duration(e.Expiry)*time.Second
 	s.failed = s.failed || hasExpired || values.Available(e).Text == declared.Off
 	return s
+}
+
+// unreadDeclaration describes a declaration of the device that finds no value on a topic with values, or returns "".
+func (a *API) unreadDeclaration(x *subject, shown []DeviceSeries) string {
+	values := a.values.Declared(everyField)
+	isAsked := map[string]bool{}
+	for _, s := range shown {
+		if isAsked[s.Topic] {
+			continue
+		}
+		isAsked[s.Topic] = true
+		entities := slices.DeleteFunc(slices.Clone(x.declarations.On(s.Topic)), func(e *declared.Entity) bool {
+			return e.IsAvailability() || x.declarations.DeviceOf(e.Field).From.User != x.sender.User
+		})
+		if len(entities) == 0 || slices.ContainsFunc(entities, func(e *declared.Entity) bool { return values[e.Field] != nil }) {
+			continue
+		}
+		e := entities[0]
+		text := fmt.Sprintf("the declared value %q has not appeared in the messages on %q", e.Name, s.Topic)
+		if e.Template != "" {
+			text += fmt.Sprintf("; its template is %.100q", e.Template)
+		}
+		if e.IsBinary() {
+			text += fmt.Sprintf("; it expects %q or %q", e.On, e.Off)
+		}
+		return text
+	}
+	return ""
 }
 
 // mainClasses has the entry of mainNames for the declared classes that are not in that list themselves.
