@@ -21,6 +21,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/mosquitto/mosquittotools"
@@ -55,6 +56,7 @@ func Run(ctx context.Context, p Process) int {
 }
 
 func (p Process) run(ctx context.Context) int {
+	p.warnOfUnknownZone()
 	if tool := mosquittotools.Name(p.Name); tool != "" {
 		warnOfSecrets(p)
 		return mosquittotools.Run(ctx, tool, mosquittotools.Process{
@@ -68,6 +70,17 @@ func (p Process) run(ctx context.Context) int {
 	root.SetErr(p.Stderr)
 	err := profiled(p.Env, func() error { return root.ExecuteContext(ctx) })
 	return report(p.Stderr, p.Env, p.withWorkingLine(err))
+}
+
+// warnOfUnknownZone warns the commands that may print local times. The broker and the monitor log that themselves.
+func (p Process) warnOfUnknownZone() {
+	printsTimes := slices.ContainsFunc(p.Args, func(a string) bool { return slices.Contains([]string{"-F", "sub", "ctl", "inspect"}, a) })
+	if !printsTimes || slices.Contains(p.Args, "--quiet") {
+		return
+	}
+	if err := clock.CheckZone(config.Getenv(p.Env)("TZ")); err != nil {
+		fmt.Fprintf(p.Stderr, "myelin: warning: %s, so times are in UTC; set TZ to a name such as Europe/Berlin\n", show.Clean(err.Error()))
+	}
 }
 
 // normalizeArgs rewrites the arguments that the flag parser would misread: negative numbers in a ctl command, and -D

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/tls"
@@ -312,6 +313,10 @@ func ParamFlag(c *cobra.Command, a api.Param, params map[string]any) {
 // readText reads a text file to send to the API, and converts it to UTF-8.
 func readText(name string) (string, error) {
 	text, err := readable.File(name, accounts.MaxImport)
+	if bytes.HasPrefix(text, []byte("\x1f\x8b")) || bytes.HasPrefix(text, []byte("PK\x03\x04")) {
+		return "", withHint(fmt.Errorf("%s is an archive or a workbook, and not text", name),
+			"save a table as CSV; docs/start/from-emqx.md says how to get the users out of EMQX without its data export")
+	}
 	if err == nil {
 		text, err = readable.Text(text)
 	}

@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"slices"
 	"strings"
 
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/core/cause"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
@@ -47,6 +49,7 @@ type listed struct {
 	Type       string `json:"type"`
 	User       string `json:"user"`
 	ClientID   string `json:"client_id"`
+	Address    string `json:"address"`
 	Probe      string `json:"probe"`
 	Parent     string `json:"parent"`
 	ParentName string `json:"parent_name"`
@@ -133,6 +136,9 @@ func (r *resolver) clients(ctx context.Context, o api.Operation, name string) (i
 	if o.Name == "why" && slices.ContainsFunc(r.list(ctx, "forwards", "", ""), func(x listed) bool { return x.Name == name }) {
 		return []string{name}
 	}
+	if o.Name == "why" && net.ParseIP(name) != nil {
+		return r.clientsAt(ctx, name)
+	}
 	kind, bare := splitID(name)
 	if kind == "client" {
 		return []string{bare}
@@ -154,6 +160,22 @@ func (r *resolver) clients(ctx context.Context, o api.Operation, name string) (i
 			if now := r.session(ctx, x.ClientID); now == nil || x.Type != "user" || now.User == x.Name {
 				ids = append(ids, x.ClientID)
 			}
+		}
+	}
+	return ids
+}
+
+// clientsAt returns the identifiers of the devices at an IP address. If another client has trouble there, the address
+// stands for itself.
+func (r *resolver) clientsAt(ctx context.Context, address string) (ids []string) {
+	for _, x := range r.list(ctx, "device-list", "match", address) {
+		if cause.Host(x.Address) == address && x.ClientID != "" {
+			ids = append(ids, x.ClientID)
+		}
+	}
+	for _, x := range r.list(ctx, "trouble", "", "") {
+		if cause.Host(x.Address) == address && !slices.Contains(ids, x.ClientID) {
+			return []string{address}
 		}
 	}
 	return ids
@@ -239,7 +261,7 @@ func (r *resolver) ask(ctx context.Context, operation string, params map[string]
 // splitID splits the id of a device, such as user:lamp, into its type and its name. Other texts have no type.
 func splitID(text string) (kind, name string) {
 	kind, name, _ = strings.Cut(text, ":")
-	if name == "" || !slices.Contains([]string{"user", "client", "zigbee", "heard"}, kind) {
+	if name == "" || !slices.Contains([]string{"user", "client", "zigbee", "declared", "heard"}, kind) {
 		return "", text
 	}
 	return kind, name

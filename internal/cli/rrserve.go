@@ -46,6 +46,9 @@ func (x *rr) answer(ctx context.Context, f *clientFlags) error {
 		select {
 		case <-c.Done():
 			err = whyClosed(c)
+			if h, ok := errors.AsType[*hinted](failed(err)); ok && h.code == exitLost && !f.reconnect {
+				err = withCode(exitLost, err, h.hint+"; with --reconnect, rr connects again and continues")
+			}
 		case <-ctx.Done(): // a signal is the normal end
 		}
 	}

@@ -94,6 +94,12 @@ func (d *dataDir) find(args []string) (string, error) {
 	if dir != "" && control.Answers(context.Background(), dir) {
 		return dir, nil
 	}
+	file, _ := filepath.Abs(d.file) // without a file this is a folder, which matches no program
+	running := control.RegisterOf(config.Getenv(d.env)).Running(context.Background())
+	running = slices.DeleteFunc(running, func(x control.Program) bool { return x.Config != file || x.Monitor })
+	if dir == "" && len(running) == 1 {
+		return running[0].Data, nil
+	}
 	return cfg.Data, err
 }
 

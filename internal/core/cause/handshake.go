@@ -89,7 +89,8 @@ func handshakeWords(c Cause) (_ Words, ok bool) {
 		w.Usually = "the client lacks the broker's CA certificate"
 	case CertificateRejected:
 		w.Seen = "it rejected the broker's certificate with a TLS alert"
-		w.Usually = "the client lacks the broker's CA certificate, uses another host name, or finds the certificate expired"
+		w.Usually = "the client lacks the broker's CA certificate, uses another host name, or has a wrong clock; " +
+			"or the certificate has expired"
 	case ClientError:
 		w.Seen = `it left with the TLS alert "internal error"`
 		w.Usually = "the client uses a host name or address that the broker's certificate lacks, or is out of memory"

@@ -30,7 +30,7 @@ func (c Cause) Words() Words {
 	case KeepAlive:
 		return Words{
 			Seen:    "nothing came from it within its keep alive",
-			Usually: "it has lost its power or its network, its program blocks, or it sleeps without a DISCONNECT",
+			Usually: "it has lost its power or its network, its program blocks or never pings, or it sleeps without a DISCONNECT",
 		}
 	case Stalled:
 		return Words{

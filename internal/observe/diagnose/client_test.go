@@ -66,7 +66,7 @@ func TestHintsNameTheCommonCauses(t *testing.T) {
 func TestOlderRetainedMessageIsNamed(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
-	x := &inquiry{retained: &broker.RetainedInfo{Topic: "a", Since: now.Add(-time.Hour)}}
+	x := &inquiry{subscriber: new(clientPast), retained: &broker.RetainedInfo{Topic: "a", Since: now.Add(-time.Hour)}}
 	x.subs.Matching = []broker.SubscriptionInfo{{Filter: "a"}}
 	for name, want := range map[string]bool{"a": true, "b": false} {
 		r := x.tooEarly(broker.Activity{Topic: name, At: now.Add(-time.Second)}, 1, now)

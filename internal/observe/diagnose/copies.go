@@ -9,6 +9,7 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/core/recent"
+	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/topic"
 )
@@ -86,6 +87,8 @@ func repeats(m, earlier *broker.Activity) bool {
 	switch gap := m.At.Sub(earlier.At); {
 	case m.Topic != earlier.Topic || m.Checksum != earlier.Checksum || m.Checksum == 0:
 		return false
+	case strings.HasPrefix(m.ClientID, snapshot.AssignedPrefix) && strings.HasPrefix(earlier.ClientID, snapshot.AssignedPrefix) && !m.Dup:
+		return gap < samePublisherWithin // a command in a loop gets another identifier each time
 	case m.ClientID != earlier.ClientID:
 		return gap < twoSourcesWithin
 	default:

@@ -180,6 +180,9 @@ func (x *inquiry) tooEarly(m broker.Activity, n int, subscribed time.Time) Deliv
 	if m.ClientID != "" {
 		r.Text = "from " + m.ClientID + ", " + r.Text
 	}
+	if begin := x.subscriber.last().begin; begin != nil && !begin.CleanStart && !begin.Resumed && m.At.Before(begin.At) {
+		r.Hint = "it asked to resume a session, but its identifier had none, so give it the same identifier at each start; " + r.Hint
+	}
 	switch {
 	case !m.Retain:
 		r.Text += "and was not retained"

@@ -60,12 +60,16 @@ func (a *API) ownFindings(ctx context.Context, s *api.Server, client string, per
 		return found
 	}
 	device := "none"
+	isOnline := false // with that identifier, so the connections of other identifiers only share its user
 	if e := cmp.Or(r.find("client:"+client, true), r.find(client, true)); e != nil {
 		device = e.id()
+		isOnline = e.Connected && e.ID == client
 	}
 	found.All = nil
 	for _, f := range r.findings {
-		if f.Device == device || f.Concerns(api.Shorten(client)) {
+		isOfConnection := f.Trouble == judge.IsUnstable || f.Trouble == judge.CannotSubscribe || f.IsAboutMessages()
+		needsIdentifier := isOnline && isOfConnection && !f.Series
+		if (f.Device == device && !needsIdentifier) || f.Concerns(api.Shorten(client)) {
 			found.All = append(found.All, f)
 		}
 	}

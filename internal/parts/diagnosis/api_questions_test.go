@@ -92,7 +92,7 @@ var publicQuestions = []question{
 			s.connect(durableHello("van")).subscribe("van/orders", 1).wants(0)
 		},
 		ask:    whyIn{Client: "van", Topic: "van/orders"},
-		reason: "too early", fact: `before|retain`,
+		reason: "too early", fact: `same identifier`,
 	},
 	{
 		// A person uses the retain flag as a queue, and a later subscriber gets only the last of four messages.

@@ -109,6 +109,14 @@ func TestWhyTwice(t *testing.T) {
 			}
 			sub.wants(6)
 		}},
+		{name: "a command in a loop", reasons: "delivered, subscribed", fact: `connection once`, play: func(s *stage) {
+			sub := listen(s)
+			for range 3 {
+				s.publishOnce(cleanHello(""), plainMessage)
+				s.wait(time.Second)
+			}
+			sub.wants(3)
+		}},
 		{name: "a copy before subscribing", reasons: "delivered, too early, subscribed", fact: `connection once`, play: func(s *stage) {
 			p := s.connect(cleanHello("pub")).publish(plainMessage)
 			sub := listen(s)

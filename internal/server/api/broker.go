@@ -29,7 +29,7 @@ type purgeIn struct {
 func purge(ctx context.Context, s *Server, in *purgeIn) (Removed, error) {
 	gone := Removed{DryRun: in.DryRun, Some: []string{}}
 	if in.sessionFilter == (sessionFilter{}) {
-		return gone, BadRequest("no sessions are selected", "use match, user, away_for or holds")
+		return gone, BadRequest("no sessions are selected", "use match, user, away_for or holds; a value of 0 selects nothing")
 	}
 	now := time.Now()
 	forwards := s.o.Broker.Forwards()

@@ -5,12 +5,11 @@ import (
 	"log/slog"
 	"os"
 	"runtime"
-	"strings"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/myelin-mqtt/myelin/internal/base/budget"
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 )
 
@@ -76,14 +75,9 @@ func warnOfUnknownBoot(log *slog.Logger, c config.Config, root fs.FS) {
 	}
 }
 
-// warnOfUnknownZone logs if TZ has a name that Go does not know. Go then uses UTC without an error.
+// warnOfUnknownZone logs if TZ has a name that Go does not know.
 func warnOfUnknownZone(log *slog.Logger, env []string) {
-	name := strings.TrimPrefix(config.Getenv(env)("TZ"), ":")
-	isFile := strings.HasPrefix(name, "/")
-	if runtime.GOOS == "windows" || isFile || name == "UTC0" { // Windows ignores TZ, and UTC0 is UTC in the form of POSIX
-		return
-	}
-	if _, err := time.LoadLocation(name); err != nil {
+	if err := clock.CheckZone(config.Getenv(env)("TZ")); err != nil {
 		log.Warn("the time zone is unknown, so local times are in UTC", "err", err, "hint", "set TZ to a name such as Europe/Berlin")
 	}
 }
