@@ -114,7 +114,7 @@ func (f *flow) repeatRemovals() {
 	for name, x := range l.catchUp.topics {
 		hasCrossed := x.hasLeft && x.lastLeft == digest(nil) && x.hasArrived
 		if hasCrossed && !x.isFetched && !x.isLeaving && l.retains(name) {
-			f.to.unsent = packet.AppendMessage(f.to.unsent, &packet.Message{Topic: name}, f.to.version, packet.PublishOpts{Retain: true})
+			f.to.removeRetained(name)
 		}
 	}
 }

@@ -20,11 +20,12 @@ import (
 
 // catchUp is the state of these requests on one connection. The zero value asks for nothing.
 type catchUp struct {
-	due       []packet.Subscription // still to be asked for
-	twoWay    []packet.Subscription // those of all subscriptions whose topics also leave
-	handshake time.Duration         // see newRetainedBurst
-	repeats   int                   // of the two-way requests
-	topics    crossings             // nil without two-way subscriptions
+	due          []packet.Subscription // still to be asked for
+	twoWay       []packet.Subscription // those of all subscriptions whose topics also leave
+	hasPostponed bool                  // see pairing
+	handshake    time.Duration         // see newRetainedBurst
+	repeats      int                   // of the two-way requests
+	topics       crossings             // nil without two-way subscriptions
 
 	localPings  int            // see hasSentBacklog
 	backlog     []*transfer    // likewise; nil until the ping is answered
@@ -41,7 +42,7 @@ func (l *Link) planCatchUp(remote *peer, kept []packet.Subscription, handshake t
 	// Without subscription identifiers, the bridge's own messages would come back as if they had been queued.
 	allowsTwoWay := l.Retain && remote.hasSubIDs() && (l.LoopMarks || l.leaf != nil)
 	for _, s := range kept {
-		twoWay := slices.ContainsFunc(l.rules[Out], func(out Rule) bool { return topic.Overlap(out.Remote, s.Filter) })
+		twoWay := l.isTwoWay(s)
 		if (!twoWay || allowsTwoWay) && l.needsCatchUp(s.Filter) {
 			c.due = append(c.due, s)
 			if twoWay {
@@ -87,7 +88,7 @@ func (f *flow) continueCatchUp(out *flow) {
 		return
 	}
 	if c.burst == nil {
-		if len(c.twoWay) > 0 && !c.hasSentBacklog(out) {
+		if (len(c.twoWay) > 0 || c.hasPostponed) && !c.hasSentBacklog(out) {
 			return
 		}
 		c.begin(f, out)

@@ -34,21 +34,43 @@ func TestACopyDoesNotReplaceTheNewStateOfItsWriter(t *testing.T) {
 		o.CleanSession = true
 		hub.retain("door", 1, "closed")
 		hub.retain("lost", 1, "kept")
+		hub.retain("removed", 1, "old")
 		l := edge.bridge(o, hub.url)
 		stop := run(t, l)
 		edge.retained("door")
 		edge.retained("lost")
+		edge.retained("removed")
 		stop()
+		edge.retain("removed", 1, "")
 		hub.retain("door", 1, "open")
 		hub.retain("lost", 1, "")
 		there := hub.watch("door")
-		there.expect("open")
 		run(t, l)
 		hub.retained("lost")
 		edge.publish("door", 1, "end")
 		there.expect("end")
-		wait.Until(t, "the new state", func() bool { return l.retainsPayload("door", []byte("open")) })
+		wait.Until(t, "the new state", func() bool { return l.retainsPayload("door", []byte("open")) && !l.retains("removed") })
 	})
+}
+
+func TestARepeatedSubscriptionDoesNotUndoLocalChanges(t *testing.T) {
+	edge, hub := twoSites(t)
+	l := edge.bridge(Settings{Version: "3.1.1", Both: rules("lamp")}, hub.url)
+	stop := run(t, l)
+	edge.retain("lamp", 1, "old")
+	hub.retained("lamp")
+	stop()
+	check(t, l.save(t.Context(), without(l.notes(), hasNote))) // as after a CONNECT without an answer
+	hub.awaitAbsence("here.b")
+	edge.retain("lamp", 1, "new")
+	here := edge.watch("lamp")
+	run(t, l)
+	here.expect("new")
+	hub.publish("lamp", 1, "end")
+	here.expect("end")
+	if n := l.Status().Connects; n != 2 {
+		t.Errorf("got %d connections, want 2", n)
+	}
 }
 
 // twoWayLinks runs f with a bridge and with a leaf, whose topics cross in both directions.

@@ -158,6 +158,11 @@ func (f *flow) onSuback(a *packet.Suback, out *flow) error {
 	if err != nil {
 		return err
 	}
+	for _, s := range r.asked {
+		if f.from.version < packet.V5 && slices.Contains(granted, s.Filter) {
+			l.granted = append(l.granted, certainNote(s))
+		}
+	}
 	asked := len(r.asked)
 	r.asked = nil
 	out.lent = 0

@@ -69,6 +69,7 @@ type Link struct {
 	doubt     doubt
 	conflicts *retainedBurst  // see trackConflicts
 	yielded   map[string]bool // the local topics whose conflicts the far end has won on this connection
+	granted   []string        // notes for saveGranted
 	recopy    recopy
 	catchUp   catchUp
 	echoes    echoes
@@ -180,6 +181,8 @@ func (l *Link) serve(ctx context.Context, server dial.Target) (useful bool, err 
 	}
 	l.conflicts = l.trackConflicts(paired.fresh, time.Since(began))
 	l.catchUp = l.planCatchUp(remote.peer, paired.kept, time.Since(began))
+	l.catchUp.hasPostponed = len(paired.postponed) > 0
+	l.catchUp.due = append(l.catchUp.due, paired.postponed...)
 	l.recopy = recopy{}
 	if paired.before != nil {
 		l.recopy = recopy{newRetainedBurst(paired.fresh, time.Since(began)), paired.before}
@@ -189,6 +192,7 @@ func (l *Link) serve(ctx context.Context, server dial.Target) (useful bool, err 
 		return false, err
 	}
 	defer l.setState(ctx, id, false)
+	defer l.saveGranted(ctx)
 	defer local.close()
 	if l.StateTopic != "" && l.Will { // with QoS 0, because all packet identifiers belong to the local session
 		m := &packet.Message{Topic: l.stateTopic, Payload: []byte(l.states[1])}

@@ -56,6 +56,7 @@ func (f *flow) send(t *transfer) {
 		isAdmitted = f.admitRetained(t, &m, name)
 	default:
 		isAdmitted = !f.isOutdatedCopy(t, &m, name)
+		f.repeatRemoval(&m, name)
 	}
 	switch {
 	case excepted:

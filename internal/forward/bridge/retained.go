@@ -75,11 +75,25 @@ func (l *Link) trackConflicts(fresh []string, handshake time.Duration) *retained
 // topic last, the local message is only a copy, and must not replace what its writer has sent since.
 func (f *flow) keepsLocal(m *forward.Message, local string) bool {
 	kept := f.link.retainedMessage(local)
-	if !hasMark(&kept, m.Topic, f.from) || hasMark(&m.Message, local, f.to) {
-		return len(kept.Payload) > 0
+	if len(kept.Payload) > 0 && (!hasMark(&kept, m.Topic, f.from) || hasMark(&m.Message, local, f.to)) {
+		return true
 	}
 	f.link.yielded[local] = true
-	return bytes.Equal(kept.Payload, m.Payload)
+	return f.link.retainsPayload(local, m.Payload)
+}
+
+// repeatRemoval removes a topic locally once more, if the far end's message has come while its removal m waited.
+func (f *flow) repeatRemoval(m *forward.Message, remote string) {
+	if len(m.Payload) > 0 || !f.link.yielded[m.Topic] {
+		return
+	}
+	if kept := f.link.retainedMessage(m.Topic); hasMark(&kept, remote, f.to) {
+		f.from.removeRetained(m.Topic)
+	}
+}
+
+func (p *peer) removeRetained(name string) {
+	p.unsent = packet.AppendMessage(p.unsent, &packet.Message{Topic: name}, p.version, packet.PublishOpts{Retain: true})
 }
 
 // isOutdatedCopy reports whether an outgoing retained message has come from the far end, which needs it no longer.

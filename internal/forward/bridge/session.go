@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/topic"
 )
 
 // The prefixes of a bridge's notes; see forward.Queue.Notes. Notes are stored, so later releases must understand them.
@@ -63,10 +64,11 @@ func (l *Link) save(ctx context.Context, notes []string) error {
 
 // pairing is the result of pair.
 type pairing struct {
-	refused []refusal
-	fresh   []string              // filters whose retained messages it now sends
-	kept    []packet.Subscription // the other subscriptions, unless it refuses them
-	before  *mapping              // of incoming topics; nil unless an edit has changed the mapping of a session that both sides have
+	refused   []refusal
+	fresh     []string              // filters whose retained messages it now sends
+	kept      []packet.Subscription // the other subscriptions, unless it refuses them
+	postponed []packet.Subscription // those of kept that the catch-up repeats, see mustFollowBacklog
+	before    *mapping              // of incoming topics; nil unless an edit has changed the mapping of a session that both sides have
 }
 
 // pair synchronizes the local and the remote session after connecting: their packet identifiers, subscriptions and
@@ -97,7 +99,6 @@ func (l *Link) pair(ctx context.Context, remote *line, old []string) (p pairing,
 	if len(l.steps) > 1 {
 		notes = append(notes, l.stepNote()+string(remote.step))
 	}
-	has := func(s packet.Subscription) string { return fmt.Sprintf("%s%d/%s", hasNote, s.Options.QoS(), s.Filter) }
 	var wanted []packet.Subscription
 	for _, s := range subscriptions(l.rules[In], remote.usualQoS) {
 		notes = append(notes, filterNote+s.Filter)
@@ -111,8 +112,10 @@ func (l *Link) pair(ctx context.Context, remote *line, old []string) (p pairing,
 		} else {
 			p.kept = append(p.kept, s)
 		}
-		if kept && remote.version < packet.V5 && slices.Contains(old, has(s)) {
-			notes = append(notes, has(s)) // to subscribe again would repeat its retained messages
+		if kept && remote.version < packet.V5 && slices.Contains(old, certainNote(s)) {
+			notes = append(notes, certainNote(s)) // to subscribe again would repeat its retained messages
+		} else if slices.Contains(p.kept, s) && l.mustFollowBacklog(remote.peer, s) {
+			p.postponed = append(p.postponed, s)
 		} else {
 			wanted = append(wanted, s)
 		}
@@ -131,7 +134,7 @@ func (l *Link) pair(ctx context.Context, remote *line, old []string) (p pairing,
 	p.kept = slices.DeleteFunc(p.kept, func(s packet.Subscription) bool { return slices.Contains(denied, s.Filter) })
 	for _, s := range wanted {
 		if remote.version < packet.V5 && !slices.Contains(denied, s.Filter) {
-			notes = append(notes, has(s))
+			notes = append(notes, certainNote(s))
 		}
 	}
 	for _, note := range old {
@@ -144,6 +147,34 @@ func (l *Link) pair(ctx context.Context, remote *line, old []string) (p pairing,
 		}
 	}
 	return p, l.save(ctx, append(notes, incoming.note()))
+}
+
+func certainNote(s packet.Subscription) string {
+	return fmt.Sprintf("%s%d/%s", hasNote, s.Options.QoS(), s.Filter)
+}
+
+// mustFollowBacklog reports whether to repeat a subscription only when the far end has the queued messages. Before
+// MQTT 5, each SUBSCRIBE brings the retained messages, which would undo the local changes of the outage.
+func (l *Link) mustFollowBacklog(remote *peer, s packet.Subscription) bool {
+	if remote.version >= packet.V5 || !l.Retain || !l.isTwoWay(s) {
+		return false
+	}
+	local, _ := l.Broker.Session(l.sessionID())
+	return local.Queued+local.Inflight > 0
+}
+
+// isTwoWay reports whether topics of a subscription also leave.
+func (l *Link) isTwoWay(s packet.Subscription) bool {
+	return slices.ContainsFunc(l.rules[Out], func(out Rule) bool { return topic.Overlap(out.Remote, s.Filter) })
+}
+
+// saveGranted stores the subscriptions that were granted while messages flowed. Notes cannot change before the local
+// connection has ended. After a failure, the next connection only subscribes once more.
+func (l *Link) saveGranted(ctx context.Context) {
+	if len(l.granted) > 0 {
+		_ = l.save(ctx, slices.Concat(l.notes(), l.granted))
+		l.granted = nil
+	}
 }
 
 // resume frees stale packet identifiers if either broker has lost the bridge's session. The parameter joined says
