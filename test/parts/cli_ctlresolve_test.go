@@ -102,7 +102,7 @@ func TestCtlSaysWhatItIgnores(t *testing.T) {
 		{"retained list clear", 0, ""},
 		{"retained remove clear", 0, "no retained message"},
 		{"client ls", 1, "`myelin ctl client list`?"},
-		{"user get lamp", 2, "`myelin ctl user show`?"},
+		{"user get lamp", 2, "`myelin ctl user show lamp`?"},
 		{"role get", 2, "`myelin ctl role list`?"},
 		{"devices", 0, "`myelin ctl device list`"},
 		{"devices list", 2, "`myelin ctl device list`"},

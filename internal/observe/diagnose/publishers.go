@@ -321,6 +321,9 @@ func (x *inquiry) nothingPublished() DeliveryReason {
 		r.Text = "the topic has messages, but the broker cannot confirm that the last one has left for the client"
 		if x.retained == nil && m.At.Before(x.subscriber.holder().Admitted) {
 			r.Text += "; that message came before the client's last connection began, and is not retained"
+			if m.QoS == 0 && !x.QueuesQoS0 {
+				r.Hint = "it had QoS 0, which does not wait for an absent client: publish with QoS 1, or set queue.qos0; " + r.Hint
+			}
 		}
 		return r
 	}

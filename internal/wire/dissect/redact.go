@@ -25,7 +25,11 @@ func Redact(b []byte, v packet.Version) {
 		}
 	}
 	if fault != nil {
-		overwrite(b[max(min(fault.At, len(b)), min(2, len(b))):])
+		header := 2 // a changed Remaining Length would describe another packet
+		for header < min(len(b), 5) && b[header-1]&0x80 != 0 {
+			header++
+		}
+		overwrite(b[min(max(fault.At, header), len(b)):])
 	}
 }
 
