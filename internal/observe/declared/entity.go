@@ -116,9 +116,9 @@ func (e *Entity) Meaning(text string) string {
 	return ""
 }
 
-// Pulse returns the time after which On ends by itself, or 0. Only a report ends an alarm or a low battery.
+// Pulse returns the time after which On ends by itself, or 0.
 func (e *Entity) Pulse() time.Duration {
-	if !e.IsBinary() || !e.isSupported || e.kind() != "value" {
+	if !e.IsBinary() || !e.isSupported {
 		return 0
 	}
 	return time.Duration(e.OffDelay) * time.Second

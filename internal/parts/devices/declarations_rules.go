@@ -71,15 +71,21 @@ func (a ruleDeclarations) Known(after uint64, wants func(field string) bool) (al
 		return nil, revision
 	}
 	for _, v := range f.Declared(wants) {
-		if e := f.index().Entity(v.Field); e != nil && e.HasEnded(v.At) {
-			v.Text = declared.Off
-		}
 		// Without a history, the rule itself may have heard a newer value.
 		if f.keeps(v.Topic) || after == 0 {
-			all = append(all, probe.Known{Reading: v.Reading, At: v.At})
+			all = append(all, probe.Known{Reading: f.presentReading(v), At: v.At})
 		}
 	}
 	return all, revision
+}
+
+// presentReading returns a value as a rule must start from it: off, if it has turned off by itself.
+func (f *feed) presentReading(v *current.Value) reading.Reading {
+	r := v.Reading
+	if e := f.index().Entity(v.Field); e != nil && e.HasEnded(v.At) {
+		r.Text = declared.Off
+	}
+	return r
 }
 
 // complete adds to a probe what lets it follow a rename of its device, and the name of its declared value.

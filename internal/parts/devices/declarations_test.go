@@ -3,10 +3,14 @@ package devices
 import (
 	"fmt"
 	"testing"
+	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/base/reading"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
+	"github.com/myelin-mqtt/myelin/internal/observe/declared"
+	"github.com/myelin-mqtt/myelin/internal/parts/history"
 )
 
 func TestAFullInboxCountsWhatItRefuses(t *testing.T) {
@@ -35,5 +39,24 @@ func TestLoginsKeepTheLatestConnections(t *testing.T) {
 		if got, _ := l.userOf(fmt.Sprint(client)); got != want {
 			t.Errorf("client %d: got %q, want %q", client, got, want)
 		}
+	}
+}
+
+func TestARuleDoesNotStartFromAMotionThatHasEnded(t *testing.T) {
+	f := &feed{Table: current.New(current.Options{Bytes: 1 << 20}), declarations: new(declarations)}
+	f.kept.Store(&history.Settings{Topics: []string{"#"}})
+	f.filled.Store(true)
+	f.retained.last = time.Now()
+	r := declared.New(declared.Options{Bytes: 1 << 20, Ignores: func(string) bool { return false }})
+	m := &current.Message{Topic: declared.Prefix + "binary_sensor/x/config", Payload: []byte(`{"stat_t": "hall", "off_dly": 5}`)}
+	if err := r.Put(m, current.Sender{}); err != nil {
+		t.Fatal(err)
+	}
+	f.declarations.index.Store(r.Index())
+	f.Declare(f.index())
+	f.Add(current.Message{Topic: "hall", Payload: []byte("ON"), Millis: time.Now().Add(-time.Minute).UnixMilli()})
+	got, _ := f.forRule(func(r *reading.Reading) bool { return reading.IsDeclared(r.Field) })
+	if len(got) != 1 || got[0].Text != declared.Off {
+		t.Errorf("got %+v, want one value that is off", got)
 	}
 }

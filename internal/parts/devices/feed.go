@@ -341,7 +341,7 @@ func (f *feed) forRule(covers func(*reading.Reading) bool) (all []probe.Known, r
 	}
 	f.readRetained()
 	for _, v := range f.Matching(func(v *current.Value) bool { return v.Source != current.Retained && covers(&v.Reading) }) {
-		all = append(all, probe.Known{Reading: v.Reading, At: v.At, MayBeOld: v.Source == current.Glimpsed})
+		all = append(all, probe.Known{Reading: f.presentReading(&v), At: v.At, MayBeOld: v.Source == current.Glimpsed})
 	}
 	return all, true
 }

@@ -39,7 +39,7 @@ func (x *subject) absences() (all []stay) {
 	return append(all, stay{from: at, to: math.MaxInt64})
 }
 
-// markAbsentGateway makes the device's stays unknown while its gateway was away, because nothing could end them then.
+// markAbsentGateway makes the device's state unknown while its gateway was away, as the list does.
 func (x *subject) markAbsentGateway() {
 	if x.gateway == nil || !x.gateway.traced {
 		return
@@ -49,11 +49,13 @@ func (x *subject) markAbsentGateway() {
 	for _, s := range x.stays {
 		i, _ := slices.BinarySearchFunc(absences, s.from+1, func(a stay, at int64) int { return cmp.Compare(a.to, at) })
 		for ; i < len(absences) && absences[i].from < s.to; i++ {
-			end := min(absences[i].to, s.to)
-			parts = append(parts, stay{from: s.from, to: end, unknown: end - max(absences[i].from, s.from)})
-			s.from = end
+			parts = append(parts, stay{from: s.from, to: max(absences[i].from, s.from)})
+			s.from = min(absences[i].to, s.to)
 		}
 		parts = append(parts, s)
+	}
+	for _, a := range absences {
+		parts = append(parts, stay{from: a.from, to: a.to, unknown: a.to - a.from})
 	}
 	x.stays = parts
 }

@@ -46,7 +46,8 @@ func TestMessagesFromTheFutureAreNotHidden(t *testing.T) {
 
 func TestADeviceIsUnknownWhileItsGatewayIsAway(t *testing.T) {
 	gateway := &subject{traced: true, stays: []stay{{from: 30, to: 60, unknown: 10}, {from: 0, to: 20}, {from: 60, to: 90}}}
-	x := &subject{entry: new(entry), gateway: gateway, traced: true, stays: []stay{{from: 80, to: 200}, {from: 0, to: 70}}}
+	x := &subject{entry: new(entry), gateway: gateway, traced: true}
+	x.stays = []stay{{from: 80, to: 200}, {from: 0, to: 20}, {from: 30, to: 70}}
 	x.markAbsentGateway()
 	got := ""
 	for _, g := range x.line(time.UnixMilli(0), time.UnixMilli(100)).Gaps {

@@ -80,7 +80,7 @@ func declaredSeries(v *current.Value, e *declared.Entity, values declared.Values
 	s := newSeries(v)
 	s.entity = e
 	s.Name = e.Name
-	if e.HasEnded(v.At) && !v.Raw {
+	if e.HasEnded(v.At) && !v.Raw && !s.Alarm && !s.Low { // an owner who looks later must still see an alarm
 		s.Value = declared.Off
 	}
 	s.Meaning = e.Meaning(s.Value)
