@@ -5,6 +5,8 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -29,7 +31,7 @@ func serveLists(t *testing.T) string {
 			{ID: "user:lamp", Name: "lamp", Type: "user", User: "lamp", ClientID: "DVES"},
 			{ID: "user:old", Name: "old", Type: "user", User: "old", ClientID: "DVES"},
 			{ID: "client:a", Name: "a", Type: "client", User: "fleet", ClientID: "a"},
-			{ID: "user:door", Name: "door", Type: "user", User: "door", ClientID: "ESP"},
+			{ID: "user:door", Name: "door", Type: "user", User: "door", ClientID: "ESP", Address: "192.0.2.7:5000"},
 			{ID: "zigbee:door", Name: "door", Type: "zigbee"},
 		},
 	}
@@ -92,6 +94,10 @@ func TestEveryOperationTakesListedNames(t *testing.T) {
 
 func TestCtlSaysWhatItIgnores(t *testing.T) {
 	env := []string{"MYELIN_CTL_URL=" + serveLists(t)}
+	archive := filepath.Join(t.TempDir(), "export.tar.gz")
+	if err := os.WriteFile(archive, []byte("\x1f\x8b\x08"), 0o600); err != nil {
+		t.Fatal(err)
+	}
 	for _, x := range []struct {
 		line string
 		code int
@@ -138,6 +144,8 @@ func TestCtlSaysWhatItIgnores(t *testing.T) {
 		{"forward add a --kind http --time-zone UTC --time t", 0, ""},
 		{"forward add a --kind postgres --time-zone UTC", 0, ""},
 		{"trace --topic a --limit -1", 0, "a negative --limit"},
+		{"why --client 192.0.2.7", 0, `stands for the client "ESP"`},
+		{"user import " + archive, 1, "is an archive"},
 		{"why lamp", 2, "`myelin ctl why --client lamp`"},
 	} {
 		var notes strings.Builder
@@ -166,6 +174,7 @@ func TestCtlCompletesNames(t *testing.T) {
 
 // listed has the fields that identify an item in the lists of devices, clients, users, roles, probes and forwards.
 type listed struct {
+	Address    string `json:"address"`
 	ID         string `json:"id"`
 	Name       string `json:"name"`
 	Type       string `json:"type"`
