@@ -206,7 +206,6 @@ func TestFaults(t *testing.T) {
 	}, Faulty{Failed: 1}, "1 messages failed: gave up")
 }
 
-// TestReordered: a message that comes before its predecessor is seen.
 func TestSlowMessagesAreNotLost(t *testing.T) {
 	slow := func(b *fake) {
 		b.ack = func(int, *client.Message) error {
@@ -221,6 +220,7 @@ func TestSlowMessagesAreNotLost(t *testing.T) {
 	})
 }
 
+// TestReordered: a message that comes before its predecessor is seen.
 func TestReordered(t *testing.T) {
 	p := plan(t, "load=p2p clients=1 count=10 warm-up=0s")
 	f := &flow{bench: &bench{Runner: &Runner{}, plan: p, epoch: time.Now(), main: newRecorder(1, false)}}
