@@ -68,7 +68,7 @@ func (f *flow) admitRetained(t *transfer, m *forward.Message, local string) bool
 	switch {
 	case hasMark(&m.Message, local, f.to):
 		t.returns = t.returns || (mayBeCopy && !x.isLeaving && f.hasLostOwn(m, local))
-		isNeedless = isNeedless || (mayBeCopy && !t.returns) // the bridge has asked for it, so it shows no loop
+		isNeedless = isNeedless || (mayBeCopy && !t.returns) // a requested copy is not a sign of a loop
 	case isNeedless:
 		x.isInDoubt = x.isInDoubt || x.isLeaving
 	case mayBeCopy && x.isLeaving && l.leaf != nil: // without marks, a leaf cannot recognize its own older message

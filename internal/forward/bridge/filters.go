@@ -160,7 +160,7 @@ func (f *flow) onSuback(a *packet.Suback, out *flow) error {
 	}
 	for _, s := range r.asked {
 		if f.from.version < packet.V5 && slices.Contains(granted, s.Filter) {
-			l.granted = append(l.granted, certainNote(s))
+			l.granted = append(l.granted, grantedNote(s))
 		}
 	}
 	asked := len(r.asked)

@@ -96,8 +96,8 @@ func (p *peer) removeRetained(name string) {
 	p.unsent = packet.AppendMessage(p.unsent, &packet.Message{Topic: name}, p.version, packet.PublishOpts{Retain: true})
 }
 
-// isOutdatedCopy reports whether an outgoing retained message has come from the far end, which needs it no longer.
-// remote is its topic there.
+// isOutdatedCopy reports whether m is a copy of the far end's retained message that a later message has replaced.
+// remote is the topic of m at the far end.
 func (f *flow) isOutdatedCopy(t *transfer, m *forward.Message, remote string) bool {
 	mayAwaitRelease := t.Dup() && t.QoS() == packet.ExactlyOnce
 	if len(m.User) == 0 || mayAwaitRelease || !hasMark(&m.Message, remote, f.to) {

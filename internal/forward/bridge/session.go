@@ -112,8 +112,8 @@ func (l *Link) pair(ctx context.Context, remote *line, old []string) (p pairing,
 		} else {
 			p.kept = append(p.kept, s)
 		}
-		if kept && remote.version < packet.V5 && slices.Contains(old, certainNote(s)) {
-			notes = append(notes, certainNote(s)) // to subscribe again would repeat its retained messages
+		if kept && remote.version < packet.V5 && slices.Contains(old, grantedNote(s)) {
+			notes = append(notes, grantedNote(s)) // to subscribe again would repeat its retained messages
 		} else if slices.Contains(p.kept, s) && l.mustFollowBacklog(remote.peer, s) {
 			p.postponed = append(p.postponed, s)
 		} else {
@@ -134,7 +134,7 @@ func (l *Link) pair(ctx context.Context, remote *line, old []string) (p pairing,
 	p.kept = slices.DeleteFunc(p.kept, func(s packet.Subscription) bool { return slices.Contains(denied, s.Filter) })
 	for _, s := range wanted {
 		if remote.version < packet.V5 && !slices.Contains(denied, s.Filter) {
-			notes = append(notes, certainNote(s))
+			notes = append(notes, grantedNote(s))
 		}
 	}
 	for _, note := range old {
@@ -149,7 +149,7 @@ func (l *Link) pair(ctx context.Context, remote *line, old []string) (p pairing,
 	return p, l.save(ctx, append(notes, incoming.note()))
 }
 
-func certainNote(s packet.Subscription) string {
+func grantedNote(s packet.Subscription) string {
 	return fmt.Sprintf("%s%d/%s", hasNote, s.Options.QoS(), s.Filter)
 }
 
