@@ -54,13 +54,13 @@ func (m hashMethod) convert(x *item) error {
 	case x.hash != "" || x.chosen != "":
 		return errors.New("the user has password_hash beside a password or a hash")
 	case m.name == "plain" && salt != "":
-		return errors.New("the user has a salt, so password_hash is no plain password")
+		return errors.New("the user has a salt, so password_hash is not a plain password")
 	case m.name == "plain":
 		x.chosen = x.sum
 	case strings.HasPrefix(x.sum, "$2"): // bcrypt names itself, and contains its salt
 		x.hash = x.sum
 	case m.name == "bcrypt":
-		return errors.New("password_hash is no hash of bcrypt")
+		return errors.New("password_hash is not a bcrypt hash")
 	case m.digest == nil:
 		return errNoMethod
 	case x.salt == nil && m.digest.UsesSalt():
@@ -107,7 +107,7 @@ func isList(text []byte) bool {
 func parseList(text []byte, take func(*item)) (faults fault.Faults) {
 	var syntax *json.SyntaxError
 	if !json.Valid(text) && errors.As(json.Unmarshal(text, new(struct{})), &syntax) { // its text may quote a password
-		return fault.Faults{atLine(1+bytes.Count(text[:syntax.Offset], []byte("\n")), "this is no valid JSON", "")}
+		return fault.Faults{atLine(1+bytes.Count(text[:syntax.Offset], []byte("\n")), "this is not valid JSON", "")}
 	}
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.UseNumber()

@@ -64,7 +64,7 @@ func TestABadRowOfEMQXStopsTheImport(t *testing.T) {
 	f("", good, "does not say how")
 	f("sha256", good, "place of the salt")
 	f("md5:suffix", good, "2: the hash has 64 characters")
-	f("bcrypt", good, "2: password_hash is no hash of bcrypt")
+	f("bcrypt", good, "2: password_hash is not a bcrypt hash")
 	f("plain", good, "2: the user has a salt")
 	f("sha256:suffix", good+"b,,,false", "3: the user has neither")
 	f("sha256:suffix", good+"b,SUM,1.23457E+31,false", "3: a spreadsheet has rounded")
@@ -73,7 +73,7 @@ func TestABadRowOfEMQXStopsTheImport(t *testing.T) {
 	f("sha256:suffix", "user_id,password\na,SUM", "no password_hash")
 	f("sha256:disable", `[{"user_id": "a", "password_hash": "SUM"}, {"user_id": "b", "password_hash": "0"}]`, "entry 2")
 	f("", "[\n"+`{"user_id": "a", "is_superuser": false, "is_superuser": true}]`, "2: entry 1: there are two")
-	f("", "[\n"+`{"user_id": "a", "password": "b"},`, "2: this is no valid JSON")
+	f("", "[\n"+`{"user_id": "a", "password": "b"},`, "2: this is not valid JSON")
 }
 
 func TestTitlesInCapitals(t *testing.T) {
