@@ -109,6 +109,25 @@ func TestTheLineOfADeclaredDevice(t *testing.T) {
 	})
 }
 
+// The line reads the last thousand changes of a device, so its first outage is not known.
+func TestTheLineOfADeviceWithVeryManyChanges(t *testing.T) {
+	s := startWithDevices(t, 1)
+	defer s.stop()
+	hub := s.declarer(0, "hub")
+	s.declare(hub, "1", "Hall", `"p": "binary_sensor", "dev_cla": "smoke"`)
+	s.declare(hub, "2", "Attic", `"p": "binary_sensor", "dev_cla": "smoke"`)
+	s.send(hub, "devices/hub/Hall/status", "offline", false)
+	firstOutage := time.Now()
+	for i := range 1101 {
+		s.send(hub, "devices/hub/Hall/status", []string{"online", "offline"}[i%2], false)
+		time.Sleep(time.Millisecond) // the history counts milliseconds
+	}
+	answers(s, "device-timeline", values{"device": "Hall"}, "true", func(l devices.DeviceTimeline) string {
+		gaps := cmp.Or(l.Line, new(devices.DeviceLine)).Gaps
+		return fmt.Sprint(len(gaps) == 2 && gaps[0].Unknown && gaps[0].To.After(firstOutage) && !gaps[1].Unknown)
+	})
+}
+
 func TestADeclarationBelongsToTheUserWhoHadItsClientThen(t *testing.T) {
 	onBothSites(t, func(t *testing.T, size int) {
 		s := startWithDevices(t, size)

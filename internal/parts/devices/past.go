@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"slices"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
@@ -55,7 +54,7 @@ func (a *API) recordsPresence() bool {
 type stay struct {
 	from, to int64
 	cause    string // of its end
-	unknown  int64  // how long before its end the broker may have been down; see markCrashes
+	unknown  int64  // how long before its end the state is unknown; see past_unknown.go
 }
 
 // subject is a device that is being looked up in the history, with the results so far.
@@ -180,6 +179,10 @@ func (a *API) trace(ctx context.Context, some []*subject, from time.Time) error 
 		}
 	}
 	err := cmp.Or(traceZigbee(ctx, h, zigbee, from), a.traceDeclared(ctx, h, declaring, from))
+	gaps := gapsInPresence(h, from)
+	for _, x := range some {
+		x.markHistoryGaps(gaps)
+	}
 	for _, x := range some {
 		x.markAbsentGateway()
 	}
@@ -201,32 +204,6 @@ func (x *subject) addConnection(p *store.Presence) {
 	if !p.IsOnline() {
 		x.stays = append(x.stays, stay{from: p.OnlineSince.UnixMilli(), to: p.Time.UnixMilli(), cause: p.Reason})
 	}
-}
-
-// markCrashes sets stay.unknown for the connections that a crash has ended. The broker reports their end at its next
-// start, so it is known to have run only until the history's last message before that start.
-func markCrashes(ctx context.Context, h *recorder.Store, some []*subject, from time.Time) error {
-	lastRunning := map[int64]int64{} // by the time of the start
-	for _, x := range some {
-		for i, s := range x.stays {
-			if s.cause != store.BrokerFailed {
-				continue
-			}
-			if _, found := lastRunning[s.to]; !found {
-				lastRunning[s.to] = from.UnixMilli()
-				before := recorder.Period{From: from, To: time.UnixMilli(s.to - 1)}
-				err := h.ReadBack(ctx, before, recorder.AllSenders(), func(m *recorder.Record) bool {
-					lastRunning[s.to] = m.Millis
-					return false
-				})
-				if err != nil {
-					return err
-				}
-			}
-			x.stays[i].unknown = s.to - max(lastRunning[s.to], s.from)
-		}
-	}
-	return nil
 }
 
 // traceZigbee reads from the history when the given Zigbee devices were online. To learn each device's state at the
@@ -270,86 +247,4 @@ func tooSlow(ctx context.Context, err error) (incomplete string, _ error) {
 		return "reading the history took too long, so older messages are missing", nil
 	}
 	return "", err
-}
-
-// DeviceLine is the timeline of a device's availability, with the periods in which it was offline.
-type DeviceLine struct {
-	From   time.Time   `json:"from"`
-	To     time.Time   `json:"to"`
-	Online float64     `json:"online_percent" doc:"Of the time that is known."`
-	Gaps   []DeviceGap `json:"gaps" doc:"In order. Of very many, those that are close to each other are joined."`
-}
-
-// DeviceGap is a time in which a device was offline.
-type DeviceGap struct {
-	From    time.Time `json:"from"`
-	To      time.Time `json:"to"`
-	Cause   string    `json:"cause,omitempty"`
-	Broken  bool      `json:"broken,omitempty" doc:"The device did not say goodbye."`
-	Unknown bool      `json:"unknown,omitempty" doc:"The history does not reach this time, or the broker may have been down."`
-}
-
-// maxGaps limits the number of gaps in a DeviceLine. Beyond it, nearby gaps are merged.
-const maxGaps = 100
-
-// line returns the device's availability in a period, or nil if its connections are not known.
-func (x *subject) line(from, to time.Time) *DeviceLine {
-	if !x.traced {
-		return nil
-	}
-	l := &DeviceLine{From: from, To: to, Gaps: []DeviceGap{}}
-	at := from.UnixMilli()
-	end := to.UnixMilli()
-	cause := ""
-	var up, down int64
-	unknownUntil := func(until int64) {
-		l.Gaps = append(l.Gaps, DeviceGap{From: time.UnixMilli(at).UTC(), To: time.UnixMilli(until).UTC(), Unknown: true})
-		at = until
-	}
-	gap := func(until int64) {
-		known := min(x.known, until)
-		unexplained := cause == "" || x.source == fromZigbee
-		alreadyOffline := x.hasLeft() && x.Since*1000 <= at
-		if at < known && unexplained && !alreadyOffline {
-			unknownUntil(known)
-		}
-		if at < until {
-			l.Gaps = append(l.Gaps, DeviceGap{time.UnixMilli(at).UTC(), time.UnixMilli(until).UTC(), cause, isBroken(cause), false})
-			down = down + until - at
-			at = until
-		}
-	}
-	slices.SortFunc(x.stays, func(a, b stay) int { return cmp.Compare(a.from, b.from) })
-	for _, s := range x.stays {
-		gap(min(s.from, end))
-		if until := min(s.to-s.unknown, end); until > at {
-			up = up + until - at
-			at = until
-			cause = s.cause
-		}
-		if until := min(s.to, end); until > at {
-			unknownUntil(until)
-			cause = s.cause
-		}
-	}
-	gap(end)
-	l.Online = float64(up*1000/max(up+down, 1)) / 10
-	for near := to.Sub(from) / 1000; len(l.Gaps) > maxGaps; near *= 2 {
-		l.Gaps = joinGaps(l.Gaps, near)
-	}
-	return l
-}
-
-// joinGaps joins the gaps that are near each other.
-func joinGaps(all []DeviceGap, near time.Duration) []DeviceGap {
-	kept := all[:1]
-	for _, g := range all[1:] {
-		if last := &kept[len(kept)-1]; !last.Unknown && g.From.Sub(last.To) < near {
-			last.To = g.To
-			last.Broken = last.Broken || g.Broken
-		} else {
-			kept = append(kept, g)
-		}
-	}
-	return kept
 }

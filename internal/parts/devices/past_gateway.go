@@ -41,21 +41,7 @@ func (x *subject) absences() (all []stay) {
 
 // markAbsentGateway makes the device's state unknown while its gateway was away, as the list does.
 func (x *subject) markAbsentGateway() {
-	if x.gateway == nil || !x.gateway.traced {
-		return
+	if x.gateway != nil && x.gateway.traced {
+		x.markUnknown(x.gateway.absences())
 	}
-	absences := x.gateway.absences()
-	var parts []stay
-	for _, s := range x.stays {
-		i, _ := slices.BinarySearchFunc(absences, s.from+1, func(a stay, at int64) int { return cmp.Compare(a.to, at) })
-		for ; i < len(absences) && absences[i].from < s.to; i++ {
-			parts = append(parts, stay{from: s.from, to: max(absences[i].from, s.from)})
-			s.from = min(absences[i].to, s.to)
-		}
-		parts = append(parts, s)
-	}
-	for _, a := range absences {
-		parts = append(parts, stay{from: a.from, to: a.to, unknown: a.to - a.from})
-	}
-	x.stays = parts
 }

@@ -3,10 +3,13 @@ package devices
 import (
 	"fmt"
 	"os"
+	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/broker"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
 	"github.com/myelin-mqtt/myelin/internal/parts/history"
@@ -49,11 +52,88 @@ func TestADeviceIsUnknownWhileItsGatewayIsAway(t *testing.T) {
 	x := &subject{entry: new(entry), gateway: gateway, traced: true}
 	x.stays = []stay{{from: 80, to: 200}, {from: 0, to: 20}, {from: 30, to: 70}}
 	x.markAbsentGateway()
-	got := ""
-	for _, g := range x.line(time.UnixMilli(0), time.UnixMilli(100)).Gaps {
-		got += fmt.Sprintf("%d-%d %v; ", g.From.UnixMilli(), g.To.UnixMilli(), g.Unknown)
-	}
-	if want := "20-30 true; 50-60 true; 70-80 false; 90-100 true; "; got != want {
+	got := describeLine(x, 1)
+	if want := "20-30 unknown, 50-60 unknown, 70-80 offline, 90-100 unknown"; got != want {
 		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+// describeLine lists the gaps in the first hundred units of time. A unit has the given number of milliseconds.
+func describeLine(x *subject, unit int64) string {
+	var all []string
+	for _, g := range x.line(time.UnixMilli(0), time.UnixMilli(100*unit)).Gaps {
+		state := "offline"
+		if g.Unknown {
+			state = "unknown"
+		}
+		all = append(all, fmt.Sprintf("%d-%d %s", g.From.UnixMilli()/unit, g.To.UnixMilli()/unit, state))
+	}
+	return strings.Join(all, ", ")
+}
+
+func TestALineDoesNotGuessAcrossAGapInTheHistory(t *testing.T) {
+	seconds := func(times ...int64) (all []stay) {
+		for pair := range slices.Chunk(times, 2) {
+			all = append(all, stay{from: pair[0] * 1000, to: pair[1] * 1000})
+		}
+		return all
+	}
+	for name, c := range map[string]struct {
+		entry   entry
+		since   int64
+		stays   []stay
+		gateway []stay
+		want    string
+	}{
+		"one connection":      {entry{source: fromClient}, 70, seconds(0, 70), nil, "70-100 offline"},
+		"a client had left":   {entry{source: fromClient}, 10, seconds(0, 10), nil, "10-100 offline"},
+		"a client leaves":     {entry{source: fromClient}, 50, nil, nil, "0-50 unknown, 50-100 offline"},
+		"a client comes back": {entry{source: fromClient}, 80, seconds(0, 10, 80, 200), nil, "10-60 unknown, 60-80 offline"},
+		"an unchanged state":  {entry{source: fromZigbee}, 10, seconds(10, 200), nil, "0-10 offline"},
+		"a change in the gap": {entry{source: fromDeclaration}, 50, seconds(0, 200), nil, "40-50 unknown"},
+		"a change after it":   {entry{source: fromZigbee}, 90, seconds(0, 70, 90, 200), nil, "40-70 unknown, 70-90 offline"},
+		"the gateway was away": {
+			entry{source: fromZigbee}, 70, seconds(0, 200), seconds(0, 50, 80, 200), "40-50 unknown, 50-80 unknown",
+		},
+	} {
+		x := &subject{entry: &c.entry, traced: true, stays: c.stays, gateway: &subject{traced: c.gateway != nil, stays: c.gateway}}
+		x.toldSince = c.since
+		x.markHistoryGaps(seconds(40, 60))
+		x.markAbsentGateway()
+		if got := describeLine(x, 1000); got != c.want {
+			t.Errorf("%s: got %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+func TestALineReadsTheGapsOfTheHistory(t *testing.T) {
+	for reason, want := range map[broker.DropReason]int{broker.DropDiskFull: 1, broker.DropTooLarge: 0} {
+		h := recorder.New(recorder.Options{Dir: t.TempDir()})
+		h.Dropped("history", "a", reason, nil)
+		if got := gapsInPresence(h, time.Now().Add(-day)); len(got) != want {
+			t.Errorf("%v: got %v, want %d gaps", reason, got, want)
+		}
+	}
+}
+
+func TestJoiningKeepsALongUnknownTimeApartFromAnOutage(t *testing.T) {
+	gap := func(from, to int64, isUnknown bool) DeviceGap {
+		return DeviceGap{From: time.Unix(from, 0), To: time.Unix(to, 0), Unknown: isUnknown}
+	}
+	got := joinGaps([]DeviceGap{gap(0, 1, true), gap(1, 4, false), gap(4, 50, true), gap(51, 52, false)}, 5*time.Second)
+	if want := []DeviceGap{gap(0, 4, false), gap(4, 50, true), gap(51, 52, false)}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestALineJoinsManyUnknownPeriods(t *testing.T) {
+	for name, online := range map[string]int64{"only unknown": 90, "also offline": 80} {
+		x := &subject{entry: new(entry), traced: true}
+		for at := int64(0); at < 300*maxGaps; at += 100 {
+			x.stays = append(x.stays, stay{from: at, to: at + online + 10, unknown: 10})
+		}
+		if got := len(x.line(time.UnixMilli(0), time.UnixMilli(300*maxGaps)).Gaps); got == 0 || got > maxGaps {
+			t.Errorf("%s: got %d gaps, want 1 to %d", name, got, maxGaps)
+		}
 	}
 }

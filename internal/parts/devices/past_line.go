@@ -1,0 +1,100 @@
+package devices
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// DeviceLine is the timeline of a device's availability, with the periods in which it was offline.
+type DeviceLine struct {
+	From   time.Time   `json:"from"`
+	To     time.Time   `json:"to"`
+	Online float64     `json:"online_percent" doc:"Of the time that is known."`
+	Gaps   []DeviceGap `json:"gaps" doc:"In order. Of very many, those that are close to each other are joined."`
+}
+
+// DeviceGap is a time in which a device was offline.
+type DeviceGap struct {
+	From    time.Time `json:"from"`
+	To      time.Time `json:"to"`
+	Cause   string    `json:"cause,omitempty"`
+	Broken  bool      `json:"broken,omitempty" doc:"The device did not say goodbye."`
+	Unknown bool      `json:"unknown,omitempty" doc:"The history lacks this time, or the broker or the gateway may have been down."`
+}
+
+// maxGaps limits the number of gaps in a DeviceLine. Beyond it, nearby gaps are merged.
+const maxGaps = 100
+
+// line returns the device's availability in a period, or nil if its connections are not known.
+func (x *subject) line(from, to time.Time) *DeviceLine {
+	if !x.traced {
+		return nil
+	}
+	l := &DeviceLine{From: from, To: to, Gaps: []DeviceGap{}}
+	at := from.UnixMilli()
+	end := to.UnixMilli()
+	cause := ""
+	var up, down int64
+	unknownUntil := func(until int64) {
+		l.Gaps = append(l.Gaps, DeviceGap{From: time.UnixMilli(at).UTC(), To: time.UnixMilli(until).UTC(), Unknown: true})
+		at = until
+	}
+	gap := func(until int64) {
+		known := min(x.known, until)
+		unexplained := cause == "" || x.source == fromZigbee
+		alreadyOffline := x.hasLeft() && x.Since*1000 <= at
+		if at < known && unexplained && !alreadyOffline {
+			unknownUntil(known)
+		}
+		if at < until {
+			l.Gaps = append(l.Gaps, DeviceGap{time.UnixMilli(at).UTC(), time.UnixMilli(until).UTC(), cause, isBroken(cause), false})
+			down = down + until - at
+			at = until
+		}
+	}
+	slices.SortFunc(x.stays, func(a, b stay) int { return cmp.Compare(a.from, b.from) })
+	for _, s := range x.stays {
+		gap(min(s.from, end))
+		if until := min(s.to-s.unknown, end); until > at {
+			up = up + until - at
+			at = until
+			cause = s.cause
+		}
+		if until := min(s.to, end); until > at {
+			unknownUntil(until)
+			cause = s.cause
+		}
+	}
+	gap(end)
+	l.Online = float64(up*1000/max(up+down, 1)) / 10
+	for near := max(to.Sub(from)/1000, time.Millisecond); len(l.Gaps) > maxGaps; near *= 2 {
+		l.Gaps = joinGaps(l.Gaps, near)
+	}
+	return l
+}
+
+// joinGaps joins the gaps that are near each other. An unknown time and an outage are joined only if both are shorter
+// than near, and the longer one describes the result. So a large enough distance joins all gaps.
+func joinGaps(all []DeviceGap, near time.Duration) []DeviceGap {
+	kept := all[:1]
+	for _, g := range all[1:] {
+		last := &kept[len(kept)-1]
+		isSameKind := last.Unknown == g.Unknown
+		switch {
+		case g.From.Sub(last.To) >= near, !isSameKind && max(last.length(), g.length()) >= near:
+			kept = append(kept, g)
+		case isSameKind:
+			last.To = g.To
+			last.Broken = last.Broken || g.Broken
+		case last.length() >= g.length():
+			last.To = g.To
+		default:
+			g.From = last.From
+			*last = g
+		}
+	}
+	return kept
+}
+
+func (g *DeviceGap) length() time.Duration { return g.To.Sub(g.From) }
