@@ -54,6 +54,6 @@ func (x *inquiry) presence() {
 	case x.hasSession:
 		x.Add(No, DeliveryReason{Reason: "absent", Text: "the client is offline; " + x.neverSeen(x.Client), Last: x.session.Since})
 	default:
-		x.Add(No, x.noSession())
+		x.addNoSession()
 	}
 }

@@ -136,6 +136,27 @@ func endHint(code packet.Reason) string {
 	return "the broker's log has the details"
 }
 
+// addNoSession adds the reason for a name that has no session. If the name is the address of clients, the missing
+// session says nothing about these clients.
+func (x *inquiry) addNoSession() {
+	const shown = 5
+	var ids []string
+	for _, a := range slices.Backward(x.Activities) {
+		isThere := a.Kind == broker.ClientConnected && cause.Host(a.Address) == x.Client
+		if isThere && len(ids) < shown && !slices.Contains(ids, quote(a.ClientID)) {
+			ids = append(ids, quote(a.ClientID))
+		}
+	}
+	if len(ids) == 0 || len(x.subscriber.connections) > 0 {
+		x.Add(No, x.noSession())
+		return
+	}
+	x.Add(Unknown, DeliveryReason{
+		Reason: "address", Text: "the latest client identifiers from that address are: " + strings.Join(ids, ", "),
+		Hint: "ask again with one of these identifiers",
+	})
+}
+
 // noSession describes a subscriber that has no session.
 func (x *inquiry) noSession() DeliveryReason {
 	r := DeliveryReason{Reason: "no session", Text: "no client with this identifier is online, and none has left a session"}

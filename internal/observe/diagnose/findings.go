@@ -157,7 +157,7 @@ func (x *inquiry) refusedAtItsHost(end *broker.Activity) {
 }
 
 // refusedAtAddress handles a question that gives an IP address instead of a client identifier. It adds a reason if a
-// connection from there has failed before it named its client, and no client has connected from there since.
+// connection from there was refused, and no client has connected from there since.
 func (x *inquiry) refusedAtAddress() {
 	var login broker.Activity
 	for _, a := range x.Activities {
@@ -167,12 +167,16 @@ func (x *inquiry) refusedAtAddress() {
 	}
 	all := x.findings(x.now.Add(-recently), func(e *recent.Ending) bool {
 		matters := login.At.IsZero() || (e.At.After(login.At) && !e.Cause.Kind.Harmless())
-		return e.Refused && e.ClientID == "" && cause.Host(e.Address) == x.Client && matters
+		return e.Refused && cause.Host(e.Address) == x.Client && matters
 	})
 	if len(all) == 0 {
 		return
 	}
-	r := describeRefusal(&all[0], "a client")
+	who := "a client"
+	if all[0].ClientID != "" {
+		who = quote(all[0].ClientID)
+	}
+	r := describeRefusal(&all[0], who)
 	r.Reason = "connection refused"
 	if login.ClientID != "" {
 		r.Text += "; the last client that connected from there was " + quote(login.ClientID)

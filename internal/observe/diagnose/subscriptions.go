@@ -121,7 +121,7 @@ func (x *inquiry) notSubscribed() {
 		x.Add(No, r)
 	}
 	if !x.hasSession {
-		x.Add(No, x.noSession())
+		x.addNoSession()
 	} else if len(x.Reasons) == before {
 		x.Add(No, x.noSubscription())
 	}

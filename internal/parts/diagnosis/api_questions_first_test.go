@@ -39,7 +39,16 @@ var firstQuestions = []question{
 	},
 	{
 		name: "address of a client", play: connectPlug,
-		ask: whyIn{Client: "192.0.2.7"}, reason: "no session", fact: `"DVES_1" has, from that address`,
+		ask: whyIn{Client: "192.0.2.7"}, reason: "address", fact: `"DVES_1"`,
+	},
+	{
+		name: "address of two clients",
+		play: func(s *stage) {
+			connectPlug(s)
+			hello := cleanHello("second")
+			s.open("192.0.2.7", hello).send(&hello)
+		},
+		ask: whyIn{Client: "192.0.2.7"}, reason: "address", fact: `"second", "DVES_1"`,
 	},
 	{
 		name: "name in the topics of a client", play: connectPlug,
@@ -51,6 +60,6 @@ var firstQuestions = []question{
 			hello := withWill(userHello("buoy", "guest"), 0)
 			s.open("192.0.2.7", hello).send(&hello)
 		},
-		ask: whyIn{Client: "192.0.2.7"}, reason: "no session", fact: `refused "buoy" from that address`,
+		ask: whyIn{Client: "192.0.2.7"}, reason: "connection refused", fact: `"buoy" cannot connect from 192.0.2.7.*will`,
 	},
 }
