@@ -70,6 +70,14 @@ func TestCtlFindsWhatRuns(t *testing.T) {
 		t.Error("the token is not in the file that the broker reads")
 	}
 
+	for _, name := range []string{"first.yaml", "unused.yaml"} {
+		if err := os.WriteFile(name, []byte("misspelt: true"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	expect("clients --config first.yaml", "this is first")
+	expect("clients --config unused.yaml", "misspelt")
+
 	start(control.Program{Data: "watcher", Monitor: true})
 	expect("clients", "this is first")
 	expect("probes", "this is watcher")

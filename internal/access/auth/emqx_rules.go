@@ -62,7 +62,7 @@ func translateRule(o object) (map[string]any, error) {
 	case rule["allow"] == "publish" && (levels == "0" || levels == "0 1"):
 		rule["qos"] = strings.Count(levels, " ")
 	default:
-		return nil, errors.New("has a qos that is no upper limit for allowed messages")
+		return nil, errors.New("has a qos, which can only set the highest QoS of a rule that allows publishing")
 	}
 	switch retain := o.word("retain"); {
 	case retain == "" || retain == "all" || action == "subscribe":

@@ -169,11 +169,15 @@ func (l *Link) isTwoWay(s packet.Subscription) bool {
 }
 
 // saveGranted stores the subscriptions that were granted while messages flowed. Notes cannot change before the local
-// connection has ended. After a failure, the next connection only subscribes once more.
+// connection has ended.
 func (l *Link) saveGranted(ctx context.Context) {
-	if len(l.granted) > 0 {
-		_ = l.save(ctx, slices.Concat(l.notes(), l.granted))
-		l.granted = nil
+	if len(l.granted) == 0 {
+		return
+	}
+	err := l.save(ctx, slices.Concat(l.notes(), l.granted))
+	l.granted = nil
+	if err != nil && ctx.Err() == nil {
+		l.q.Log.Warn("cannot record the granted subscriptions, so their retained messages will arrive once more", "err", err)
 	}
 }
 
