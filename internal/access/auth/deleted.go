@@ -84,7 +84,7 @@ func (auth *Authenticator) UserID(c *broker.Client) string {
 		id = by.userID()
 	case nil, store.NamedUser: // no proof from a connection: guess, provided that the name can only come from the file
 		if d.users == nil || d.methods[JWT] != nil || d.methods[Service] != nil || d.methods[Certificate] != nil {
-			return ""
+			return auth.stored.idOfStoredSession(c)
 		}
 		id = auth.departures.guess(c.Username)
 		return hex.EncodeToString(id[:])

@@ -19,6 +19,12 @@ const removedID = storedID + "0"
 func MovedUserID(from, to store.Catalog, name, id string) (string, error) {
 	number, _ := strconv.ParseUint(strings.TrimLeft(id, storedID+unstoredID), 10, 64)
 	switch {
+	case id == "" && name != "": // an imported session belongs to the stored user of its name
+		r, err := to.Get(identity.UserKey(name))
+		if u := identity.UserOf(r); u != nil && !IsOfFile(u) {
+			return storedIDOf(u), nil
+		}
+		return "", err
 	case strings.HasPrefix(id, storedID):
 		before, errBefore := identity.IDIn(from, name)
 		after, errAfter := identity.IDIn(to, name)

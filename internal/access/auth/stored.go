@@ -186,7 +186,7 @@ func (s *Stored) userID(c *broker.Client) string {
 		u = by.User
 	case byOldStored:
 		u = by.User
-	case store.NamedUser:
+	case nil, store.NamedUser: // no proof from a connection
 		if u = s.user(c.Username); u == nil || IsOfFile(u) {
 			return ""
 		}
@@ -196,6 +196,15 @@ func (s *Stored) userID(c *broker.Client) string {
 		}
 	}
 	return storedIDOf(u)
+}
+
+// idOfStoredSession returns the identifier for a stored session whose user is not known, such as an imported session.
+// The next removal of a user with that name ends the session. The result is "" for other clients.
+func (s *Stored) idOfStoredSession(c *broker.Client) string {
+	if s.Table == nil || c.Proof != nil {
+		return ""
+	}
+	return unstoredID + strconv.FormatUint(s.Table.Version(), 10)
 }
 
 // state reports whether the user with the given name and identifier exists, is disabled or was deleted. ok is false if

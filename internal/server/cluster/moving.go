@@ -44,7 +44,9 @@ func (m movingSessions) Recover(yield func(*store.StoredSession) bool) error {
 	}
 	for i := range all {
 		s := &all[i]
-		s.Connection.UserID, err = auth.MovedUserID(m.from, m.to, s.User, s.Connection.UserID)
+		if s.Connection != (store.Connection{}) { // the access rules would judge a will by an incomplete connection
+			s.Connection.UserID, err = auth.MovedUserID(m.from, m.to, s.User, s.Connection.UserID)
+		}
 		if err != nil {
 			return fmt.Errorf("user of the session of %q: %w", s.ClientID, err)
 		}
