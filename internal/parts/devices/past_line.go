@@ -69,32 +69,30 @@ func (x *subject) line(from, to time.Time) *DeviceLine {
 	gap(end)
 	l.Online = float64(up*1000/max(up+down, 1)) / 10
 	for near := max(to.Sub(from)/1000, time.Millisecond); len(l.Gaps) > maxGaps; near *= 2 {
-		l.Gaps = joinGaps(l.Gaps, near)
+		l.Gaps = joinGaps(l.Gaps, near, 0)
+		if len(l.Gaps) > maxGaps {
+			l.Gaps = joinGaps(l.Gaps, near, near)
+		}
 	}
 	return l
 }
 
-// joinGaps joins the gaps that are near each other. An unknown time and an outage are joined only if both are shorter
-// than near, and the longer one describes the result. So a large enough distance joins all gaps.
-func joinGaps(all []DeviceGap, near time.Duration) []DeviceGap {
+// joinGaps joins the gaps that are near each other. An unknown time and an outage are joined only if both last less
+// than short, and the result is unknown.
+func joinGaps(all []DeviceGap, near, short time.Duration) []DeviceGap {
 	kept := all[:1]
 	for _, g := range all[1:] {
 		last := &kept[len(kept)-1]
-		isSameKind := last.Unknown == g.Unknown
+		isNear := g.From.Sub(last.To) < near
 		switch {
-		case g.From.Sub(last.To) >= near, !isSameKind && max(last.length(), g.length()) >= near:
-			kept = append(kept, g)
-		case isSameKind:
+		case isNear && last.Unknown == g.Unknown:
 			last.To = g.To
 			last.Broken = last.Broken || g.Broken
-		case last.length() >= g.length():
-			last.To = g.To
+		case isNear && max(last.To.Sub(last.From), g.To.Sub(g.From)) < short:
+			*last = DeviceGap{From: last.From, To: g.To, Unknown: true}
 		default:
-			g.From = last.From
-			*last = g
+			kept = append(kept, g)
 		}
 	}
 	return kept
 }
-
-func (g *DeviceGap) length() time.Duration { return g.To.Sub(g.From) }

@@ -90,7 +90,7 @@ func TestALineDoesNotGuessAcrossAGapInTheHistory(t *testing.T) {
 		"a client leaves":     {entry{source: fromClient}, 50, nil, nil, "0-50 unknown, 50-100 offline"},
 		"a client comes back": {entry{source: fromClient}, 80, seconds(0, 10, 80, 200), nil, "10-60 unknown, 60-80 offline"},
 		"an unchanged state":  {entry{source: fromZigbee}, 10, seconds(10, 200), nil, "0-10 offline"},
-		"a change in the gap": {entry{source: fromDeclaration}, 50, seconds(0, 200), nil, "40-50 unknown"},
+		"a change in the gap": {entry{source: fromDeclaration}, 50, seconds(0, 200), nil, "40-51 unknown"},
 		"a change after it":   {entry{source: fromZigbee}, 90, seconds(0, 70, 90, 200), nil, "40-70 unknown, 70-90 offline"},
 		"the gateway was away": {
 			entry{source: fromZigbee}, 70, seconds(0, 200), seconds(0, 50, 80, 200), "40-50 unknown, 50-80 unknown",
@@ -116,13 +116,14 @@ func TestALineReadsTheGapsOfTheHistory(t *testing.T) {
 	}
 }
 
-func TestJoiningKeepsALongUnknownTimeApartFromAnOutage(t *testing.T) {
-	gap := func(from, to int64, isUnknown bool) DeviceGap {
-		return DeviceGap{From: time.Unix(from, 0), To: time.Unix(to, 0), Unknown: isUnknown}
+func TestJoiningKeepsUnknownTimesApartFromAnOutage(t *testing.T) {
+	x := &subject{entry: new(entry), traced: true, stays: []stay{{from: 0, to: 10}, {from: 500, to: 1e6}}}
+	for at := int64(20); at < 500; at += 2 {
+		x.stays = append(x.stays, stay{from: at, to: at + 2, unknown: 1})
 	}
-	got := joinGaps([]DeviceGap{gap(0, 1, true), gap(1, 4, false), gap(4, 50, true), gap(51, 52, false)}, 5*time.Second)
-	if want := []DeviceGap{gap(0, 4, false), gap(4, 50, true), gap(51, 52, false)}; !slices.Equal(got, want) {
-		t.Errorf("got %v, want %v", got, want)
+	got := x.line(time.UnixMilli(0), time.UnixMilli(1e6)).Gaps
+	if len(got) != 2 || got[0].Unknown || got[0].To.UnixMilli() != 20 || !got[1].Unknown {
+		t.Errorf("got %v, want an outage until 20 ms and one unknown time", got)
 	}
 }
 

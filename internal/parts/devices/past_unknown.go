@@ -74,11 +74,11 @@ func (x *subject) markHistoryGaps(gaps []stay) {
 	if len(gaps) == 0 || !x.traced {
 		return
 	}
-	present := cmp.Or(x.toldSince*1000, math.MaxInt64)
+	present := cmp.Or(x.toldSince, time.Now().Unix()) * 1000
 	if x.source == fromUser || x.source == fromClient {
 		x.markUnknown(x.doubtfulAbsences(gaps, present))
 	} else {
-		x.markUnknown(x.doubtfulStates(gaps, present))
+		x.markUnknown(x.doubtfulStates(gaps, present+1000)) // toldSince is rounded down
 	}
 }
 
