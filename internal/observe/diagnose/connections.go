@@ -140,21 +140,32 @@ func endHint(code packet.Reason) string {
 // session says nothing about these clients.
 func (x *inquiry) addNoSession() {
 	const shown = 5
-	var ids []string
+	var connected, refused []string
+	add := func(ids []string, id, address string) []string {
+		if id == "" || cause.Host(address) != x.Client || len(ids) == shown || slices.Contains(ids, quote(id)) {
+			return ids
+		}
+		return append(ids, quote(id))
+	}
 	for _, a := range slices.Backward(x.Activities) {
-		isThere := a.Kind == broker.ClientConnected && cause.Host(a.Address) == x.Client
-		if isThere && len(ids) < shown && !slices.Contains(ids, quote(a.ClientID)) {
-			ids = append(ids, quote(a.ClientID))
+		if a.Kind == broker.ClientConnected {
+			connected = add(connected, a.ClientID, a.Address)
 		}
 	}
-	if len(ids) == 0 || len(x.subscriber.connections) > 0 {
+	if len(connected) == 0 || len(x.subscriber.connections) > 0 {
 		x.Add(No, x.noSession())
 		return
 	}
-	x.Add(Unknown, DeliveryReason{
-		Reason: "address", Text: "the latest client identifiers from that address are: " + strings.Join(ids, ", "),
-		Hint: "ask again with one of these identifiers",
-	})
+	for _, e := range x.Failures {
+		if e.Refused {
+			refused = add(refused, e.ClientID, e.Address)
+		}
+	}
+	text := "the latest client identifiers from that address are " + strings.Join(connected, ", ")
+	if len(refused) > 0 {
+		text += "; the broker has refused " + strings.Join(refused, ", ") + " from there"
+	}
+	x.Add(Unknown, DeliveryReason{Reason: "address", Text: text, Hint: "ask again with one of these identifiers"})
 }
 
 // noSession describes a subscriber that has no session.

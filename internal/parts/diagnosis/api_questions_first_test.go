@@ -1,6 +1,10 @@
 package diagnosis
 
-import "github.com/myelin-mqtt/myelin/packet"
+import (
+	"time"
+
+	"github.com/myelin-mqtt/myelin/packet"
+)
 
 const guestReads = "user guest\ntopic read coast/#\n"
 
@@ -61,5 +65,15 @@ var firstQuestions = []question{
 			s.open("192.0.2.7", hello).send(&hello)
 		},
 		ask: whyIn{Client: "192.0.2.7"}, reason: "connection refused", fact: `"buoy" cannot connect from 192.0.2.7.*will`,
+	},
+	{
+		name: "address of a refused client and a later one", rules: guestReads,
+		play: func(s *stage) {
+			for _, hello := range []packet.Connect{withWill(userHello("buoy", "guest"), 0), userHello("reader", "guest")} {
+				s.open("192.0.2.7", hello).send(&hello)
+				s.wait(time.Second)
+			}
+		},
+		ask: whyIn{Client: "192.0.2.7"}, reason: "address", fact: `"reader"; the broker has refused "buoy"`,
 	},
 }
