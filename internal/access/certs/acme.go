@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"net/http"
 	"slices"
@@ -115,7 +116,6 @@ func (i *ACME) Run(ctx context.Context) {
 
 // fetch gets each domain's certificate from the cache or the authority, and reports whether it got them all.
 func (i *ACME) fetch() (all bool) {
-	next := map[string]*tls.Certificate{}
 	all = true
 	for _, d := range i.o.Domains {
 		old := (*i.certs.Load())[d]
@@ -132,15 +132,13 @@ func (i *ACME) fetch() (all bool) {
 			all = false
 			i.o.Logger.Error("certificate not issued", "domain", d, "err", err,
 				"hint", "the authority must reach this machine by that name, on port 443 or, with acme.http, on port 80")
-			c = old
 		case old == nil || !old.Leaf.Equal(c.Leaf):
+			next := maps.Clone(*i.certs.Load())
+			next[d] = c
+			i.certs.Store(&next) // at once, because the next domain may take minutes
 			i.o.Logger.Info("certificate issued", "domain", d, "until", c.Leaf.NotAfter)
 		}
-		if c != nil {
-			next[d] = c
-		}
 	}
-	i.certs.Store(&next)
 	return all
 }
 
