@@ -113,6 +113,15 @@ func TestALineReadsTheGapsOfTheHistory(t *testing.T) {
 		if got := gapsInPresence(h, time.Now().Add(-day)); len(got) != want {
 			t.Errorf("%v: got %v, want %d gaps", reason, got, want)
 		}
+		a := &API{history: &history.API{Messages: func() *recorder.Store { return h }}}
+		x := &subject{entry: &entry{source: fromClient}, traced: true}
+		from := time.Now().Add(-day)
+		if err := a.trace(t.Context(), []*subject{x}, from); err != nil {
+			t.Fatal(err)
+		}
+		if first := x.line(from, time.Now()).Gaps[0]; first.Unknown != (want > 0) {
+			t.Errorf("%v: the line begins with %+v, want unknown: %t", reason, first, want > 0)
+		}
 	}
 }
 
