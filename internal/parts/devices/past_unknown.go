@@ -74,27 +74,27 @@ func (x *subject) markHistoryGaps(gaps []stay) {
 	if len(gaps) == 0 || !x.traced {
 		return
 	}
-	present := cmp.Or(x.toldSince, time.Now().Unix()) * 1000
+	stateBegan := cmp.Or(x.toldSince, time.Now().Unix()) * 1000
 	if x.source == fromUser || x.source == fromClient {
-		x.markUnknown(x.doubtfulAbsences(gaps, present))
+		x.markUnknown(x.doubtfulAbsences(gaps, stateBegan))
 	} else {
-		x.markUnknown(x.doubtfulStates(gaps, present+1000)) // toldSince is rounded down
+		x.markUnknown(x.doubtfulStates(gaps, stateBegan+1000)) // toldSince is rounded down
 	}
 }
 
 // doubtfulAbsences returns the periods in which a client may have been connected after all. A connection is read from
 // the message about its end, so a gap can hide a connection that began before the gap.
-func (x *subject) doubtfulAbsences(gaps []stay, present int64) (all []stay) {
+func (x *subject) doubtfulAbsences(gaps []stay, stateBegan int64) (all []stay) {
 	for _, absence := range x.absences() {
 		for _, g := range overlapping(gaps, absence) {
-			all = appendPeriod(all, absence.from, min(g.to, absence.to, present))
+			all = appendPeriod(all, absence.from, min(g.to, absence.to, stateBegan))
 		}
 	}
 	return all
 }
 
 // doubtfulStates returns the periods from each gap to the next known change of a device's availability.
-func (x *subject) doubtfulStates(gaps []stay, present int64) (all []stay) {
+func (x *subject) doubtfulStates(gaps []stay, stateBegan int64) (all []stay) {
 	changes := []int64{math.MaxInt64}
 	for _, s := range x.stays {
 		changes = append(changes, s.from, s.to)
@@ -102,7 +102,7 @@ func (x *subject) doubtfulStates(gaps []stay, present int64) (all []stay) {
 	slices.Sort(changes)
 	for _, g := range gaps {
 		next, _ := slices.BinarySearch(changes, g.to)
-		all = appendPeriod(all, g.from, min(changes[next], present))
+		all = appendPeriod(all, g.from, min(changes[next], stateBegan))
 	}
 	return all
 }
