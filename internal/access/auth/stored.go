@@ -199,7 +199,7 @@ func (s *Stored) userID(c *broker.Client) string {
 }
 
 // idOfStoredSession returns the identifier for a stored session whose user is not known, such as an imported session.
-// The next removal of a user with that name ends the session. The result is "" for other clients.
+// On a single broker, the next removal of a user with that name ends the session. The result is "" for other clients.
 func (s *Stored) idOfStoredSession(c *broker.Client) string {
 	if s.Table == nil || c.Proof != nil {
 		return ""

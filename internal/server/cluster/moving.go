@@ -44,7 +44,8 @@ func (m movingSessions) Recover(yield func(*store.StoredSession) bool) error {
 	}
 	for i := range all {
 		s := &all[i]
-		if s.Connection != (store.Connection{}) { // the access rules would judge a will by an incomplete connection
+		// An empty connection must stay empty. With only a user ID in it, the access rules would deny the will.
+		if s.Connection != (store.Connection{}) {
 			s.Connection.UserID, err = auth.MovedUserID(m.from, m.to, s.User, s.Connection.UserID)
 		}
 		if err != nil {
