@@ -15,45 +15,34 @@ const (
 	breakerPause    = time.Second // between two requests to a service that keeps failing
 )
 
-// breaker spares a service that is away. After several failures in a row, it lets one request pass each second. The
-// other requests wait until the service answers.
+// breaker spares a service that is away. After several failures in a row, it lets one request pass each second, in the
+// order of their arrival. The other requests wait until the service answers.
 type breaker struct {
-	mu       sync.Mutex
-	failed   int
-	cause    error         // of the last failure
-	began    clock.Mark    // of the first failure
-	nextTurn clock.Mark    // of a request, during a pause
-	resumed  chan struct{} // closed at the end of a pause; nil without a pause
+	mu      sync.Mutex
+	failed  int
+	cause   error         // of the last failure
+	began   clock.Mark    // of the first failure
+	turns   *time.Ticker  // during a pause, each tick goes to the request that has waited longest
+	resumed chan struct{} // closed at the end of a pause; nil without a pause
 }
 
 // awaitTurn waits until a request may be sent. It returns false if ctx ends first.
 func (b *breaker) awaitTurn(ctx context.Context) bool {
-	for {
-		wait, resumed := b.takeTurn()
-		if wait <= 0 {
-			return true
-		}
-		select {
-		case <-ctx.Done():
-			return false
-		case <-resumed:
-		case <-time.After(wait):
-		}
-	}
-}
-
-// takeTurn returns 0 if a request may be sent now, and otherwise the time until the next turn.
-func (b *breaker) takeTurn() (wait time.Duration, resumed <-chan struct{}) {
 	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.resumed == nil {
-		return 0, nil
+	turns := b.turns
+	resumed := b.resumed
+	b.mu.Unlock()
+	if resumed == nil {
+		return true
 	}
-	if wait := -b.nextTurn.Since(); wait > 0 {
-		return wait, b.resumed
+	select {
+	case <-ctx.Done():
+		return false
+	case <-resumed:
+		return true
+	case <-turns.C:
+		return true
 	}
-	b.nextTurn = clock.NewMark().Add(breakerPause)
-	return 0, nil
 }
 
 // record records the result of a request.
@@ -63,6 +52,7 @@ func (b *breaker) record(isAway bool, err error, log *slog.Logger) {
 	if !isAway {
 		if b.resumed != nil {
 			log.Info("authentication service works again")
+			b.turns.Stop()
 			close(b.resumed)
 		}
 		b.resumed = nil
@@ -76,7 +66,7 @@ func (b *breaker) record(isAway bool, err error, log *slog.Logger) {
 		b.began = clock.NewMark()
 	case breakerFailures:
 		b.resumed = make(chan struct{})
-		b.nextTurn = clock.NewMark().Add(breakerPause)
+		b.turns = time.NewTicker(breakerPause)
 		log.Error("authentication service keeps failing, and gets one request a second", "err", err)
 	}
 }
