@@ -145,7 +145,9 @@ func TestACME(t *testing.T) {
 			if err := s.serve(addrs[i:i+1], "--config", conf); err != nil {
 				t.Fatalf("%v\n%s", err, s.log)
 			}
-			s.logs(`msg="certificate issued" domain=`+x.domain, 1)
+			if run == "made" {
+				s.logs(`msg="certificate issued" domain=`+x.domain, 1)
+			}
 			if known == nil {
 				known = a.root(t)
 			}

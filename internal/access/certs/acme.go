@@ -9,6 +9,7 @@ import (
 	"maps"
 	"net"
 	"net/http"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -47,10 +48,10 @@ const (
 	issueCheck = time.Hour       // time between two checks for newer certificates
 )
 
-// NewACME checks the options. It sends no requests before Run.
+// NewACME checks the options and reads the cache. It sends no requests before Run.
 func NewACME(o ACMEOptions) (*ACME, error) {
 	i := &ACME{o: o, life: context.Background()}
-	i.certs.Store(&map[string]*tls.Certificate{})
+	i.certs.Store(new(readCache(o)))
 	t := http.DefaultTransport.(*http.Transport).Clone()
 	if o.CA != "" {
 		var l loader
@@ -67,6 +68,20 @@ func NewACME(o ACMEOptions) (*ACME, error) {
 		Client: &acme.Client{DirectoryURL: o.Directory, HTTPClient: &http.Client{Transport: stoppable{i, t}, Timeout: time.Minute}},
 	}
 	return i, nil
+}
+
+// readCache returns the usable certificates of earlier runs by domain, so that no handshake after a restart depends on
+// the authority. Run replaces the other certificates, or logs why it cannot.
+func readCache(o ACMEOptions) map[string]*tls.Certificate {
+	all := map[string]*tls.Certificate{}
+	for _, d := range o.Domains {
+		file := filepath.Join(o.Cache, d) // holds the key and the chain
+		c, err := tls.LoadX509KeyPair(file, file)
+		if err == nil && c.Leaf.VerifyHostname(d) == nil && time.Now().Before(c.Leaf.NotAfter) {
+			all[d] = &c
+		}
+	}
+	return all
 }
 
 // stoppable is a RoundTripper that cancels its requests when the context of ACME.Run is done. An autocert.Manager
