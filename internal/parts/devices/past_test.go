@@ -125,6 +125,22 @@ func TestALineReadsTheGapsOfTheHistory(t *testing.T) {
 	}
 }
 
+func TestAGapBeforeALineCanHideItsFirstState(t *testing.T) {
+	h := recorder.New(recorder.Options{Dir: t.TempDir()})
+	h.Dropped("history", "a", broker.DropDiskFull, nil)
+	from := time.Now().Add(day)
+	back := from.Add(time.Hour)
+	for offlineFor, wantUnknown := range map[time.Duration]bool{2 * day: true, day / 2: false} {
+		x := &subject{entry: &entry{source: fromZigbee}, traced: true, known: from.Add(-offlineFor).UnixMilli()}
+		x.stays = []stay{{from: back.UnixMilli(), to: back.Add(day).UnixMilli()}}
+		x.toldSince = back.Unix()
+		x.markHistoryGaps(gapsInPresence(h, from))
+		if first := x.line(from, from.Add(day)).Gaps[0]; first.Unknown != wantUnknown {
+			t.Errorf("offline for %v: the line begins with %+v, want unknown: %t", offlineFor, first, wantUnknown)
+		}
+	}
+}
+
 func TestJoiningKeepsUnknownTimesApartFromAnOutage(t *testing.T) {
 	x := &subject{entry: new(entry), traced: true, stays: []stay{{from: 0, to: 10}, {from: 500, to: 1e6}}}
 	for at := int64(20); at < 500; at += 2 {

@@ -39,9 +39,10 @@ func markCrashes(ctx context.Context, h *recorder.Store, some []*subject, from t
 }
 
 // gapsInPresence returns the gaps of the history that may hide a connection or a change of availability. Such messages
-// are never too large. The periods are in order and do not overlap.
+// are never too large. Gaps before from count too, because an earlier message gives a line its first state. The periods
+// are in order and do not overlap.
 func gapsInPresence(h *recorder.Store, from time.Time) (all []stay) {
-	for _, g := range h.Gaps(recorder.Query{From: from.UnixMilli(), To: math.MaxInt64}) {
+	for _, g := range h.Gaps(recorder.Query{From: from.Add(-latestWithin).UnixMilli(), To: math.MaxInt64}) {
 		if g.Reason != broker.DropTooLarge.String() {
 			all = appendPeriod(all, g.From, g.To+1)
 		}
@@ -95,7 +96,7 @@ func (x *subject) doubtfulAbsences(gaps []stay, stateBegan int64) (all []stay) {
 
 // doubtfulStates returns the periods from each gap to the next known change of a device's availability.
 func (x *subject) doubtfulStates(gaps []stay, stateBegan int64) (all []stay) {
-	changes := []int64{math.MaxInt64}
+	changes := []int64{x.known, math.MaxInt64}
 	for _, s := range x.stays {
 		changes = append(changes, s.from, s.to)
 	}
