@@ -6,17 +6,15 @@ import (
 	"crypto/x509"
 	"fmt"
 	"log/slog"
-	"maps"
 	"net"
 	"net/http"
-	"path/filepath"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/crypto/acme"
 	"golang.org/x/crypto/acme/autocert"
+	"golang.org/x/net/idna"
 
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/base/retry"
@@ -24,7 +22,7 @@ import (
 
 // ACMEOptions configure the certificates that an ACME authority issues.
 type ACMEOptions struct {
-	Domains []string // at least one; the first is the default for clients that request no known name
+	Domains []string // at least one; the first with a certificate serves clients that request no known name
 	Email   string   // for messages from the authority; optional
 	// Directory is the URL of the authority; the default is Let's Encrypt. CA is a PEM file with the root certificates
 	// to trust for that URL; the default is the system's roots.
@@ -39,19 +37,22 @@ type ACME struct {
 	o     ACMEOptions
 	m     *autocert.Manager
 	life  context.Context // context of Run, which ends the requests
-	certs atomic.Pointer[map[string]*tls.Certificate]
+	cache *acmeCache
 }
 
 const (
 	issueFirst = time.Second     // lets the listeners open before the authority connects
 	issueAgain = 2 * time.Minute // after a failure, then doubled: authorities limit failures per hour
-	issueCheck = time.Hour       // time between two checks for newer certificates
+	issueCheck = time.Hour       // the longest time between two checks for missing certificates
 )
 
 // NewACME checks the options and reads the cache. It sends no requests before Run.
 func NewACME(o ACMEOptions) (*ACME, error) {
-	i := &ACME{o: o, life: context.Background()}
-	i.certs.Store(new(readCache(o)))
+	o.Domains = slices.Clone(o.Domains)
+	for n, d := range o.Domains {
+		o.Domains[n] = serverName(d)
+	}
+	i := &ACME{o: o, life: context.Background(), cache: openACMECache(o)}
 	t := http.DefaultTransport.(*http.Transport).Clone()
 	if o.CA != "" {
 		var l loader
@@ -64,24 +65,18 @@ func NewACME(o ACMEOptions) (*ACME, error) {
 		}
 	}
 	i.m = &autocert.Manager{
-		Prompt: autocert.AcceptTOS, Cache: autocert.DirCache(o.Cache), Email: o.Email, HostPolicy: autocert.HostWhitelist(o.Domains...),
+		Prompt: autocert.AcceptTOS, Cache: i.cache, Email: o.Email, HostPolicy: autocert.HostWhitelist(o.Domains...),
 		Client: &acme.Client{DirectoryURL: o.Directory, HTTPClient: &http.Client{Transport: stoppable{i, t}, Timeout: time.Minute}},
 	}
 	return i, nil
 }
 
-// readCache returns the usable certificates of earlier runs by domain, so that no handshake after a restart depends on
-// the authority. Run replaces the other certificates, or logs why it cannot.
-func readCache(o ACMEOptions) map[string]*tls.Certificate {
-	all := map[string]*tls.Certificate{}
-	for _, d := range o.Domains {
-		file := filepath.Join(o.Cache, d) // holds the key and the chain
-		c, err := tls.LoadX509KeyPair(file, file)
-		if err == nil && c.Leaf.VerifyHostname(d) == nil && time.Now().Before(c.Leaf.NotAfter) {
-			all[d] = &c
-		}
+// serverName returns a domain as clients send it in a handshake.
+func serverName(domain string) string {
+	if ascii, err := idna.Lookup.ToASCII(domain); err == nil { // otherwise fetch reports the domain
+		domain = ascii
 	}
-	return all
+	return strings.TrimSuffix(domain, ".")
 }
 
 // stoppable is a RoundTripper that cancels its requests when the context of ACME.Run is done. An autocert.Manager
@@ -133,8 +128,7 @@ func (i *ACME) Run(ctx context.Context) {
 func (i *ACME) fetch() (all bool) {
 	all = true
 	for _, d := range i.o.Domains {
-		old := (*i.certs.Load())[d]
-		c, err := i.m.GetCertificate(&tls.ClientHelloInfo{ // as from a client with ECDSA, which every TLS 1.2 client supports
+		_, err := i.m.GetCertificate(&tls.ClientHelloInfo{ // as from a client with ECDSA, which every TLS 1.2 client supports
 			ServerName:       d,
 			CipherSuites:     []uint16{tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256},
 			SupportedCurves:  []tls.CurveID{tls.CurveP256},
@@ -147,11 +141,6 @@ func (i *ACME) fetch() (all bool) {
 			all = false
 			i.o.Logger.Error("certificate not issued", "domain", d, "err", err,
 				"hint", "the authority must reach this machine by that name, on port 443 or, with acme.http, on port 80")
-		case old == nil || !old.Leaf.Equal(c.Leaf):
-			next := maps.Clone(*i.certs.Load())
-			next[d] = c
-			i.certs.Store(&next) // at once, because the next domain may take minutes
-			i.o.Logger.Info("certificate issued", "domain", d, "until", c.Leaf.NotAfter)
 		}
 	}
 	return all
@@ -159,12 +148,13 @@ func (i *ACME) fetch() (all bool) {
 
 // certificate returns the certificate for a handshake.
 func (i *ACME) certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
-	all := *i.certs.Load()
-	if c := all[strings.ToLower(strings.TrimSuffix(hello.ServerName, "."))]; c != nil {
+	if c := i.cache.current(strings.ToLower(strings.TrimSuffix(hello.ServerName, "."))); c != nil {
 		return c, nil
 	}
-	if c := all[i.o.Domains[0]]; c != nil {
-		return c, nil
+	for _, d := range i.o.Domains {
+		if c := i.cache.current(d); c != nil {
+			return c, nil
+		}
 	}
 	return nil, errNotIssued
 }
@@ -172,7 +162,7 @@ func (i *ACME) certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error)
 // list returns the existing certificates, in the order of the domains.
 func (i *ACME) list() (all []Certificate) {
 	for _, d := range i.o.Domains {
-		if c := (*i.certs.Load())[d]; c != nil {
+		if c := i.cache.current(d); c != nil {
 			all = append(all, Certificate{File: i.o.Cache, Name: d, NotAfter: c.Leaf.NotAfter})
 		}
 	}

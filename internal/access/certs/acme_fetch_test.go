@@ -24,8 +24,8 @@ func (f logHook) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// cacheCertificate stores a certificate for the domain as an earlier run would.
-func cacheCertificate(t *testing.T, cache, domain string) {
+// cacheCertificate stores a certificate for the domain as an earlier run would, and returns the file's content.
+func cacheCertificate(t *testing.T, cache, domain string) []byte {
 	t.Helper()
 	files := pki.New(t.TempDir(), "ca").Server(domain)
 	key, errKey := os.ReadFile(files.Key)
@@ -33,6 +33,17 @@ func cacheCertificate(t *testing.T, cache, domain string) {
 	if err := errors.Join(errKey, errCert, os.WriteFile(filepath.Join(cache, domain), slices.Concat(key, cert), 0o600)); err != nil {
 		t.Fatal(err)
 	}
+	return slices.Concat(key, cert)
+}
+
+func quietACME(t *testing.T, o ACMEOptions) *ACME {
+	t.Helper()
+	o.Logger = slog.New(slog.DiscardHandler)
+	issuer, err := NewACME(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return issuer
 }
 
 func TestACMEUsesItsCacheBeforeItAsksTheAuthority(t *testing.T) {
@@ -44,23 +55,13 @@ func TestACMEUsesItsCacheBeforeItAsksTheAuthority(t *testing.T) {
 		t.Fatal(err)
 	}
 	o := ACMEOptions{Domains: []string{"new.example", "empty.example", "renamed.example", "cached.example"}, Cache: cache}
-	issuer, err := NewACME(o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, domain := range o.Domains {
-		_, err := issuer.certificate(&tls.ClientHelloInfo{ServerName: domain})
-		if want := domain == "cached.example"; (err == nil) != want {
-			t.Fatalf("%s: got the error %v, want a certificate: %t", domain, err, want)
-		}
+	inUse := quietACME(t, o).list()
+	if len(inUse) != 1 || inUse[0].Name != "cached.example" {
+		t.Fatalf("got %v, want only the certificate of cached.example", inUse)
 	}
 	synctest.Test(t, func(t *testing.T) {
-		time.Sleep(time.Until(issuer.list()[0].NotAfter) + time.Second)
-		later, err := NewACME(o)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got := later.list(); len(got) > 0 {
+		time.Sleep(time.Until(inUse[0].NotAfter) + time.Second)
+		if got := quietACME(t, o).list(); len(got) > 0 {
 			t.Errorf("got %v, want no expired certificate", got)
 		}
 	})
@@ -86,5 +87,40 @@ func TestACMEUsesACertificateBeforeItLogsOrAsksForTheNext(t *testing.T) {
 	issuer.life = t.Context()
 	if all := issuer.fetch(); all || !slices.Equal(inUse, []bool{true, true}) {
 		t.Errorf("got all certificates: %t, and in use at each log line: %v; want false and [true true]", all, inUse)
+	}
+}
+
+func TestACMEFindsTheCertificateForEachServerName(t *testing.T) {
+	o := ACMEOptions{Domains: []string{"new.example", "old.example", "büro.example", "dot.example."}, Cache: t.TempDir()}
+	for _, domain := range []string{"old.example", "xn--bro-hoa.example", "dot.example"} {
+		cacheCertificate(t, o.Cache, domain)
+	}
+	issuer := quietACME(t, o)
+	for name, want := range map[string]string{"": "old.example", "xn--bro-hoa.example": "xn--bro-hoa.example", "Dot.example": "dot.example"} {
+		c, err := issuer.certificate(&tls.ClientHelloInfo{ServerName: name})
+		if err != nil || c.Leaf.VerifyHostname(want) != nil {
+			t.Errorf("%q does not get the certificate of %s: %v", name, want, err)
+		}
+	}
+}
+
+func TestACMEUsesARenewedCertificateAtOnce(t *testing.T) {
+	const domain = "renewed.example"
+	for _, canSave := range []bool{true, false} {
+		o := ACMEOptions{Domains: []string{domain}, Cache: t.TempDir()}
+		cacheCertificate(t, o.Cache, domain)
+		issuer := quietACME(t, o)
+		old, _ := issuer.certificate(new(tls.ClientHelloInfo))
+		if !canSave {
+			if err := errors.Join(os.RemoveAll(o.Cache), os.WriteFile(o.Cache, nil, 0o600)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := issuer.m.Cache.Put(t.Context(), domain, cacheCertificate(t, t.TempDir(), domain)); (err == nil) != canSave {
+			t.Errorf("can save: %t, but got the error %v", canSave, err)
+		}
+		if c, _ := issuer.certificate(new(tls.ClientHelloInfo)); c.Leaf.Equal(old.Leaf) {
+			t.Errorf("can save: %t: the old certificate is still in use", canSave)
+		}
 	}
 }

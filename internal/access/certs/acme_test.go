@@ -34,7 +34,7 @@ func TestAChallengeIsNoClient(t *testing.T) {
 		t.Error("a handshake without a certificate of the server")
 	}
 	b := w.ca.Server("b.example")
-	issuer.certs.Store(&map[string]*tls.Certificate{"b.example": &b.TLS})
+	issuer.cache.certs = map[string]*tls.Certificate{"b.example": &b.TLS}
 	c := w.client(w.ca.Client("c"))
 	c.ServerName = "b.example"
 	if _, _, refused, failed := runHandshake(t, s, c); refused != nil || failed != nil {

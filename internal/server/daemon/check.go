@@ -21,7 +21,7 @@ import (
 func Check(cfg config.Config, parts []part.Part, env []string, warnings io.Writer) error {
 	var faults []error
 	add := func(err error) { faults = append(faults, err) }
-	warn := slog.New(slog.NewTextHandler(warnings, nil))
+	warn := slog.New(slog.NewTextHandler(warnings, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	_, err := loadRules(cfg)
 	add(err)
 	issuer, err := openIssuer(cfg, warn)
