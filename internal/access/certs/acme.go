@@ -43,8 +43,11 @@ type ACME struct {
 const (
 	issueFirst = time.Second     // lets the listeners open before the authority connects
 	issueAgain = 2 * time.Minute // after a failure, then doubled: authorities limit failures per hour
-	issueCheck = time.Hour       // the longest time between two checks for missing certificates
+	issueCheck = time.Hour       // the longest time between two checks for missing or overdue certificates
 )
+
+const issueHint = "the broker must reach the authority and write to acme.cache; " +
+	"the authority must reach this machine by that name, on port 443 or, with acme.http, on port 80"
 
 // NewACME checks the options and reads the cache. It sends no requests before Run.
 func NewACME(o ACMEOptions) (*ACME, error) {
@@ -128,7 +131,7 @@ func (i *ACME) Run(ctx context.Context) {
 func (i *ACME) fetch() (all bool) {
 	all = true
 	for _, d := range i.o.Domains {
-		_, err := i.m.GetCertificate(&tls.ClientHelloInfo{ // as from a client with ECDSA, which every TLS 1.2 client supports
+		c, err := i.m.GetCertificate(&tls.ClientHelloInfo{ // as from a client with ECDSA, which every TLS 1.2 client supports
 			ServerName:       d,
 			CipherSuites:     []uint16{tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256},
 			SupportedCurves:  []tls.CurveID{tls.CurveP256},
@@ -139,11 +142,18 @@ func (i *ACME) fetch() (all bool) {
 			return false
 		case err != nil:
 			all = false
-			i.o.Logger.Error("certificate not issued", "domain", d, "err", err,
-				"hint", "the authority must reach this machine by that name, on port 443 or, with acme.http, on port 80")
+			i.o.Logger.Error("certificate not issued", "domain", d, "err", err, "hint", issueHint)
+		case isOverdue(c.Leaf):
+			i.o.Logger.Warn("certificate not renewed yet", "domain", d, "until", c.Leaf.NotAfter, "hint", issueHint)
 		}
 	}
 	return all
+}
+
+// isOverdue reports whether the manager should have renewed a certificate by now. The manager reports no failed
+// renewal. It renews when a third of the lifetime is left, but at most 30 days before the end.
+func isOverdue(c *x509.Certificate) bool {
+	return time.Until(c.NotAfter) < min(c.NotAfter.Sub(c.NotBefore)/4, 25*24*time.Hour)
 }
 
 // certificate returns the certificate for a handshake.

@@ -1,7 +1,9 @@
 package certs
 
 import (
+	"crypto"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"log/slog"
 	"net/http"
@@ -9,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -96,7 +99,8 @@ func TestACMEFindsTheCertificateForEachServerName(t *testing.T) {
 		cacheCertificate(t, o.Cache, domain)
 	}
 	issuer := quietACME(t, o)
-	for name, want := range map[string]string{"": "old.example", "xn--bro-hoa.example": "xn--bro-hoa.example", "Dot.example": "dot.example"} {
+	wants := map[string]string{"": "old.example", "xn--bro-hoa.example": "xn--bro-hoa.example", "Dot.example": "dot.example"}
+	for name, want := range wants {
 		c, err := issuer.certificate(&tls.ClientHelloInfo{ServerName: name})
 		if err != nil || c.Leaf.VerifyHostname(want) != nil {
 			t.Errorf("%q does not get the certificate of %s: %v", name, want, err)
@@ -121,6 +125,33 @@ func TestACMEUsesARenewedCertificateAtOnce(t *testing.T) {
 		}
 		if c, _ := issuer.certificate(new(tls.ClientHelloInfo)); c.Leaf.Equal(old.Leaf) {
 			t.Errorf("can save: %t: the old certificate is still in use", canSave)
+		}
+	}
+}
+
+func TestACMEWarnsOfAnOverdueRenewal(t *testing.T) {
+	const domain = "overdue.example"
+	authority := httptest.NewServer(http.NotFoundHandler())
+	defer authority.Close()
+	for daysLeft, want := range map[int]bool{60: false, 29: false, 20: true} {
+		var log strings.Builder
+		o := ACMEOptions{Domains: []string{domain}, Directory: authority.URL, Cache: t.TempDir()}
+		o.Logger = slog.New(slog.NewTextHandler(&log, nil))
+		files := pki.New(t.TempDir(), "ca").Leaf(domain, func(c *x509.Certificate) {
+			c.DNSNames = o.Domains
+			c.NotAfter = time.Now().AddDate(0, 0, daysLeft)
+			c.NotBefore = c.NotAfter.AddDate(0, 0, -90)
+		})
+		pki.Join(filepath.Join(o.Cache, domain), files.Key, files.Cert)
+		issuer, err := NewACME(o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		issuer.m.Client.Key = files.TLS.PrivateKey.(crypto.Signer) // so that the renewal writes no file after the test
+		issuer.life = t.Context()
+		issuer.fetch()
+		if got := strings.Contains(log.String(), "certificate not renewed"); got != want {
+			t.Errorf("with %d days left, the log is %q; want a warning: %t", daysLeft, &log, want)
 		}
 	}
 }
