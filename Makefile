@@ -70,7 +70,8 @@ home-faults: build ## pull plugs, cut lines and kill the broker of such a home, 
 	./bin/home faults
 
 # `make lint` vets the tests. Many of them mostly wait, so more packages run at once than there are processors.
-TEST = $(SHARED_GO) test -ldflags '-s -w' -toolexec 'env $(COMPILER_GC)' -vet=off -p $$(($$(getconf _NPROCESSORS_ONLN) + 3))
+EXTRA_PACKAGES = 3
+TEST = $(SHARED_GO) test -ldflags '-s -w' -toolexec 'env $(COMPILER_GC)' -vet=off -p $$(($$(getconf _NPROCESSORS_ONLN) + $(EXTRA_PACKAGES)))
 
 # These suites test the whole program at length, or the tools of other targets. `make test` does not even compile them.
 LONG_SUITES = test/(bench|cluster|diskfull|incidents|install|manual|neighbours|program|released|siege|stories|torture)
@@ -98,6 +99,8 @@ test-all: ## all checks, as before a release; needs root and Debian on x86 (GROU
 CONCURRENT = $(GO) list -f '{{.Dir}}' $(PACKAGES) | while read -r dir; do \
 	grep -qsE '^[[:space:]]*go [a-z(]|\.Go\(|background\.|broker\.New|inprocess\.' "$$dir"/*.go && echo "$$dir"; done
 
+# These tests keep the processors busy. With more packages at once, the nodes of a cluster miss each other's heartbeats.
+test-race: EXTRA_PACKAGES = 0
 test-race: ## the tests of concurrent code with the race detector; needs a C compiler
 	GORACE="atexit_sleep_ms=20 clear_shadow_mmap_threshold=67108864" $(TEST) -race -timeout 30m $$($(CONCURRENT))
 
