@@ -155,3 +155,31 @@ func TestACMEWarnsOfAnOverdueRenewal(t *testing.T) {
 		}
 	}
 }
+
+func TestALongLivedCertificateIsOverdueOnlyNearItsEnd(t *testing.T) {
+	for daysLeft, want := range map[int]bool{26: false, 24: true} {
+		end := time.Now().AddDate(0, 0, daysLeft)
+		if got := isOverdue(&x509.Certificate{NotBefore: end.AddDate(-1, 0, 0), NotAfter: end}); got != want {
+			t.Errorf("with %d days left: got overdue: %t, want %t", daysLeft, got, want)
+		}
+	}
+}
+
+// After a renewal that could not be saved, the manager reads the old file again.
+func TestACMEDoesNotReturnToAnOlderCertificate(t *testing.T) {
+	const domain = "renewed.example"
+	o := ACMEOptions{Domains: []string{domain}, Cache: t.TempDir()}
+	cacheCertificate(t, o.Cache, domain)
+	issuer := quietACME(t, o)
+	older := pki.New(t.TempDir(), "ca").Leaf(domain, func(c *x509.Certificate) {
+		c.DNSNames = o.Domains
+		c.NotBefore = time.Now().AddDate(0, 0, -60)
+	})
+	pki.Join(filepath.Join(o.Cache, domain), older.Key, older.Cert)
+	if _, err := issuer.cache.Get(t.Context(), domain); err != nil {
+		t.Fatal(err)
+	}
+	if issuer.cache.current(domain).Leaf.Equal(older.X509) {
+		t.Error("the older certificate is in use")
+	}
+}
