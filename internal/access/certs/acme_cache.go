@@ -3,6 +3,7 @@ package certs
 import (
 	"context"
 	"crypto/tls"
+	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -33,7 +34,7 @@ func (c *acmeCache) Get(ctx context.Context, name string) ([]byte, error) {
 	data, err := c.DirCache.Get(ctx, name)
 	if cert := c.use(name, data); cert != nil {
 		c.o.Logger.Info("certificate loaded", "domain", name, "issuer", cert.Leaf.Issuer.CommonName, "until", cert.Leaf.NotAfter,
-			"hint", "to change the authority, empty "+c.o.Cache+" and restart")
+			"hint", "to change the authority, delete "+filepath.Join(c.o.Cache, name)+" and restart")
 	}
 	return data, err
 }

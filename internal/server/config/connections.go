@@ -78,7 +78,7 @@ type ACME struct {
 	Domains []string `key:"domains" check:"domain"`
 	// Address to which the authority sends warnings about the certificates.
 	Email string `key:"email"`
-	// URL of the authority. None: Let's Encrypt. After a change, as from a staging server, empty `cache`.
+	// URL of the authority. None: Let's Encrypt. If you change the URL, delete the certificates in `cache`.
 	Directory string `key:"directory"`
 	// PEM file of the authorities that sign the certificate of that URL. None: those of the system.
 	CA string `key:"directory_ca,file"`
