@@ -132,10 +132,24 @@ func (p *postgres) close() {
 	}
 }
 
+// commitError marks a failure of COMMIT, after the server has accepted the rows.
+type commitError struct{ cause error }
+
+func (e commitError) Error() string { return e.cause.Error() }
+
+func (e commitError) Unwrap() error { return e.cause }
+
 func (p *postgres) write(ctx context.Context, q *forward.Queue, all []*record) error {
 	err := p.connect(ctx, q)
 	if err == nil {
 		err = p.mark.writeOnce(ctx, q, all, func(missing []*record, mark forward.Mark) error { return p.store(ctx, missing, mark, false) })
+	}
+	// A rehearsal commits nothing, so test messages pass even if every commit fails. A failed commit therefore counts
+	// against a message only if the message fails a rehearsal too.
+	if failure, ok := errors.AsType[commitError](err); ok && ofOneMessage(all) {
+		if !forward.IsRefusal(p.rehearse(ctx, q, all)) {
+			err = failure.cause
+		}
 	}
 	return p.explain(err)
 }
@@ -306,7 +320,8 @@ func (p *postgres) insert(ctx context.Context, all []*record, mark forward.Mark,
 		end = "SET CONSTRAINTS ALL IMMEDIATE; ROLLBACK"
 	}
 	err := p.send(ctx, rows)
-	if err == nil {
+	rowsAccepted := err == nil
+	if rowsAccepted {
 		err = p.conn.Exec(ctx, end).Close()
 	}
 	if err == nil {
@@ -318,6 +333,9 @@ func (p *postgres) insert(ctx context.Context, all []*record, mark forward.Mark,
 	}
 	if answered {
 		err = fmt.Errorf("%w; %s", err, phrase.Shorten(cmp.Or(e.Detail, e.Where), 200))
+	}
+	if rowsAccepted && !rehearsal {
+		err = commitError{err}
 	}
 	return forward.Refusal(err)
 }

@@ -1,0 +1,84 @@
+package interop
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/myelin-mqtt/myelin/test/wait"
+)
+
+// commitFailures are statements with which a trigger makes a commit fail.
+var commitFailures = map[string]string{
+	"error":   "RAISE EXCEPTION 'the commit fails'",
+	"hang-up": "PERFORM pg_terminate_backend(pg_backend_pid())",
+}
+
+// failAtCommit runs a statement at the end of a transaction, for each row of readings that meets the condition.
+func (p postgres) failAtCommit(condition, statement string) {
+	p.sql(fmt.Sprintf(`CREATE FUNCTION fail() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER AS $$ BEGIN
+			IF %s THEN %s; END IF;
+			RETURN NEW;
+		END $$;
+		CREATE CONSTRAINT TRIGGER fail AFTER INSERT ON readings INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION fail()`,
+		condition, statement))
+}
+
+// awaitRetries waits until the only sink has paused after a failure at least n times.
+func (m sinkBroker) awaitRetries(n int) {
+	m.t.Helper()
+	succeed(m.t, wait.Poll(recovery, func() error {
+		status := m.ctl("forwards", "--json")
+		_, rest, _ := strings.Cut(status, `"retries":`)
+		var retries int
+		if _, err := fmt.Sscanf(rest, "%d", &retries); err != nil || retries < n {
+			return fmt.Errorf("got %s, want at least %d retries", status, n)
+		}
+		return nil
+	}))
+}
+
+// TestFailingCommitsSetNothingAside uses a server that accepts every row, but commits no transaction for a while.
+func TestFailingCommitsSetNothingAside(t *testing.T) {
+	t.Parallel()
+	for name, failure := range commitFailures {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			db := startPostgres(t)
+			b := newSinkBroker(t, noWeb+"sinks:\n"+db.readings())
+			db.failAtCommit("current_query() = 'COMMIT'", failure)
+			b.start()
+			m := connectMeter(t, b)
+			m.count(8)
+			b.awaitRetries(4)
+			status := b.ctl("forwards", "--json")
+			for _, want := range []string{`"backlog":8,`, `"rejected":0,`, "function fail()"} {
+				if !strings.Contains(status, want) {
+					t.Fatalf("got %s, want %s", status, want)
+				}
+			}
+			db.sql("DROP TRIGGER fail ON readings")
+			b.awaitEmpty(0)
+			db.expectOnce(m)
+		})
+	}
+}
+
+func TestARowThatFailsAtCommitIsSetAside(t *testing.T) {
+	t.Parallel()
+	for name, failure := range commitFailures {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			db := startPostgres(t)
+			b := newSinkBroker(t, noWeb+"sinks:\n"+db.readings())
+			db.failAtCommit("NEW.n < 0", failure)
+			b.start()
+			m := connectMeter(t, b)
+			m.count(2)
+			m.send("meter/1", "-1")
+			m.count(2)
+			b.awaitEmpty(1)
+			db.expectOnce(m)
+		})
+	}
+}
