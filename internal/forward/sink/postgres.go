@@ -132,7 +132,8 @@ func (p *postgres) close() {
 	}
 }
 
-// commitError marks a failure of COMMIT, after the server has accepted the rows.
+// commitError marks a failure of COMMIT that leaves open whether a row or the server is at fault. A violated constraint
+// is always the fault of a row, even on a foreign table, whose deferred constraints no rehearsal checks.
 type commitError struct{ cause error }
 
 func (e commitError) Error() string { return e.cause.Error() }
@@ -148,7 +149,7 @@ func (p *postgres) write(ctx context.Context, q *forward.Queue, all []*record) e
 	// against a message only if the message fails a rehearsal too.
 	if failure, ok := errors.AsType[commitError](err); ok && ofOneMessage(all) {
 		if !forward.IsRefusal(p.rehearse(ctx, q, all)) {
-			err = failure.cause
+			err = fault.WithHint(failure.cause, commitHint)
 		}
 	}
 	return p.explain(err)
@@ -331,11 +332,28 @@ func (p *postgres) insert(ctx context.Context, all []*record, mark forward.Mark,
 	if !answered || p.conn.Exec(ctx, "ROLLBACK").Close() != nil {
 		p.close() // a row can end the connection, too; the next one reads the mark
 	}
+	var code string
 	if answered {
+		code = e.Code
 		err = fmt.Errorf("%w; %s", err, phrase.Shorten(cmp.Or(e.Detail, e.Where), 200))
 	}
-	if rowsAccepted && !rehearsal {
-		err = commitError{err}
+	return markFailure(err, code, rowsAccepted && !rehearsal)
+}
+
+// SQLSTATE codes and their classes.
+const (
+	diskFull            = "53100"
+	constraintViolation = "23"
+)
+
+// markFailure marks the error of a transaction as a refusal if a row may be at fault. The code is empty if the server
+// has not answered.
+func markFailure(err error, code string, atCommit bool) error {
+	switch {
+	case code == diskFull: // small rows can still fit, so test messages prove nothing
+		return err
+	case atCommit && !strings.HasPrefix(code, constraintViolation):
+		return forward.Refusal(commitError{err})
 	}
 	return forward.Refusal(err)
 }
@@ -420,6 +438,7 @@ func (p *postgres) explain(err error) error {
 			"25006": "the server is a read-only replica: connect to the primary",
 			"53100": "the disk of PostgreSQL is full",
 		}[e.Code]
+		hint = cmp.Or(hint, fault.Of(err)[0].Hint)
 	}
 	text := strings.Join(strings.Fields(newSecrets(p.config.Password).hide(err.Error())), " ")
 	explained := fault.New(strings.TrimSuffix(text, ";"), hint)
@@ -430,3 +449,6 @@ func (p *postgres) explain(err error) error {
 }
 
 const unixTimeHint = "PostgreSQL reads no Unix time: give that expression to the sink's setting `time`, and fill the column with time"
+
+const commitHint = "PostgreSQL accepts the row but does not confirm the commit: see the server's log; " +
+	"`myelin ctl forward skip` sets the message aside"

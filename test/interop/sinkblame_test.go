@@ -52,7 +52,7 @@ func TestFailingCommitsSetNothingAside(t *testing.T) {
 			m.count(8)
 			b.awaitRetries(4)
 			status := b.ctl("forwards", "--json")
-			for _, want := range []string{`"backlog":8,`, `"rejected":0,`, "function fail()"} {
+			for _, want := range []string{`"backlog":8,`, `"rejected":0,`, "function fail()", "forward skip"} {
 				if !strings.Contains(status, want) {
 					t.Fatalf("got %s, want %s", status, want)
 				}
@@ -81,4 +81,41 @@ func TestARowThatFailsAtCommitIsSetAside(t *testing.T) {
 			db.expectOnce(m)
 		})
 	}
+}
+
+// TestARowThatOnlyACommitRefusesIsSetAside writes to a foreign table, whose deferred constraints no rehearsal checks.
+func TestARowThatOnlyACommitRefusesIsSetAside(t *testing.T) {
+	t.Parallel()
+	db := startPostgres(t)
+	b := newSinkBroker(t, noWeb+"sinks:\n"+strings.Replace(db.readings(), "table: readings", "table: remote", 1))
+	host, port, _ := strings.Cut(db.tcp, ":")
+	db.sql(fmt.Sprintf(`ALTER TABLE readings ADD UNIQUE (n) INITIALLY DEFERRED;
+		CREATE EXTENSION postgres_fdw;
+		CREATE SERVER other FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '%s', port '%s', dbname 'postgres');
+		CREATE USER MAPPING FOR myelin SERVER other OPTIONS (user 'myelin', password 'hunter2');
+		CREATE FOREIGN TABLE remote (n int) SERVER other OPTIONS (table_name 'readings');
+		GRANT INSERT ON remote TO myelin`, host, port))
+	b.start()
+	m := connectMeter(t, b)
+	m.count(2)
+	m.send("meter/1", "1")
+	m.count(2)
+	b.awaitEmpty(1)
+	db.expectOnce(m)
+}
+
+// TestAFullDatabaseSetsNothingAside imitates a full disk on which only some rows fit into the existing pages.
+func TestAFullDatabaseSetsNothingAside(t *testing.T) {
+	t.Parallel()
+	db := startPostgres(t)
+	b := newSinkBroker(t, noWeb+"sinks:\n"+db.readings())
+	db.sql(`CREATE FUNCTION fail() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE disk_full; END $$;
+		CREATE TRIGGER fail BEFORE INSERT ON readings FOR EACH ROW WHEN (NEW.n = 1) EXECUTE FUNCTION fail()`)
+	b.start()
+	m := connectMeter(t, b)
+	m.count(8)
+	b.awaitRetries(4)
+	db.sql("DROP TRIGGER fail ON readings")
+	b.awaitEmpty(0)
+	db.expectOnce(m)
 }
