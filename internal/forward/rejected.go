@@ -357,7 +357,7 @@ func (q *Queue) skip(ctx context.Context, skipped *Rejected) error {
 				continue
 			}
 			m := x.Message()
-			*skipped = rejected(&m, "an operator has skipped it")
+			*skipped = rejected(&m, "an operator has skipped it; if an answer was lost, a retry may deliver it twice")
 			if err := q.setAside(ctx, &m, skipped.Reason); err != nil {
 				return err
 			}

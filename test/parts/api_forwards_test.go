@@ -77,7 +77,8 @@ func TestForwardOperations(t *testing.T) {
 	await(func(f forwards.Forward) bool { return f.Rejected == 2 && f.State == "up" && f.Backlog == 0 })
 	must[api.Done](w, "publish", params{"topic": "home/a", "payload": "third"})
 	await(func(f forwards.Forward) bool { return f.Rejected == 3 && f.Backlog == 0 })
-	trace.Has(t, "by $forward/sink: an operator has skipped it", "set aside     by $forward/sink: not a number", "3  set aside")
+	trace.Has(t, "by $forward/sink: an operator has skipped it; if an answer was lost, a retry may deliver it twice",
+		"set aside     by $forward/sink: not a number", "3  set aside")
 	if strings.Contains(trace.String(), "received") {
 		t.Errorf("a rejected message counts as received:\n%s", trace)
 	}
