@@ -432,11 +432,11 @@ func (p *postgres) explain(err error) error {
 			"42703": "columns must name columns of the table; case matters",
 			"42501": "the user needs INSERT on the table (for update_by also SELECT and UPDATE), " +
 				"USAGE on the sequence of a serial column, and the right to create myelin_marks or to use it; see docs/reference/sinks.md",
-			"22007": "if the value is a number: " + unixTimeHint,
-			"22008": unixTimeHint,
-			"42P10": "update_by must name the columns of a primary key or a unique index",
-			"25006": "the server is a read-only replica: connect to the primary",
-			"53100": "the disk of PostgreSQL is full",
+			"22007":  "if the value is a number: " + unixTimeHint,
+			"22008":  unixTimeHint,
+			"42P10":  "update_by must name the columns of a primary key or a unique index",
+			"25006":  "the server is a read-only replica: connect to the primary",
+			diskFull: "the disk of PostgreSQL is full",
 		}[e.Code]
 		hint = cmp.Or(hint, fault.Of(err)[0].Hint)
 	}
