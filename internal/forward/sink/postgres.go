@@ -132,8 +132,7 @@ func (p *postgres) close() {
 	}
 }
 
-// commitError marks a failure of COMMIT that leaves open whether a row or the server is at fault. A violated constraint
-// is always the fault of a row, even on a foreign table, whose deferred constraints no rehearsal checks.
+// commitError marks a failure of COMMIT that leaves open whether a row or the server is at fault.
 type commitError struct{ cause error }
 
 func (e commitError) Error() string { return e.cause.Error() }
@@ -348,6 +347,9 @@ const (
 
 // markFailure marks the error of a transaction as a refusal if a row may be at fault. The code is empty if the server
 // has not answered.
+//
+// A violated constraint is not marked as a commitError, because a rehearsal cannot always confirm the violation: a
+// foreign table checks its deferred constraints only at COMMIT.
 func markFailure(err error, code string, atCommit bool) error {
 	switch {
 	case code == diskFull: // small rows can still fit, so test messages prove nothing
