@@ -3,7 +3,7 @@
 # scenarios, the package, the image and the Compose file of bin/release, and the package of the last release.
 set -eu
 cd "$(dirname "$0")/../.."
-released=47cac47c
+released=68741329
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT

@@ -20,7 +20,7 @@ import (
 )
 
 // releases lists the folders of testdata that have archives. -record writes to the last one.
-var releases = []string{"2f447d3", "d4ae2cf1", "807f36e5", "a62f70ce", "47cac47c"}
+var releases = []string{"2f447d3", "d4ae2cf1", "807f36e5", "a62f70ce", "47cac47c", "68741329"}
 
 const (
 	notesFile   = "notes.json"
@@ -35,14 +35,19 @@ func forReleases(t *testing.T, archive string, write, check func(*site)) {
 
 // forReleasesFrom is forReleases for an archive that the releases before first lack.
 func forReleasesFrom(t *testing.T, first, archive string, write, check func(*site)) {
+	forSomeReleases(t, releases[slices.Index(releases, first):], archive, write, check)
+}
+
+// forSomeReleases is forReleases for an archive that only the listed releases have.
+func forSomeReleases(t *testing.T, listed []string, archive string, write, check func(*site)) {
 	t.Parallel()
 	today, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, release := range releases[slices.Index(releases, first):] {
+	for _, release := range listed {
 		t.Run(release, func(t *testing.T) {
-			if *record == "" && isLong(archive, release, first) {
+			if *record == "" && isLong(archive, release, listed[0]) {
 				need.Long(t)
 			}
 			name := filepath.Join("testdata", release, archive+".tar.gz")

@@ -102,9 +102,14 @@ func TestBrokerAPI(*testing.T) {
 		var _ any = x.Grant
 		var _ any = x.Proof
 		var _ time.Time = x.Expires
+		var _ []packet.UserProperty = x.User
 	}
 	_ = func(x *broker.AuthRequest) {
 		var _ *broker.Client = x.Client
+		var _ bool = x.CleanStart
+		var _ uint16 = x.KeepAlive
+		var _ *packet.Will = x.Will
+		var _ []packet.UserProperty = x.User
 		var _ []byte = x.Password
 		var _ string = x.Method
 		var _ []byte = x.Data

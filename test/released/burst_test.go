@@ -15,10 +15,10 @@ import (
 
 // TestBurstsOfCluster opens three nodes with queues beyond their default limit, which need format 8, and with messages
 // that a sink set aside and retried, which need format 9. The second node has the late excess and the late retry only
-// in the log.
+// in the log. An archive takes 2 MB, so list a release only if it changes how these are stored.
 func TestBurstsOfCluster(t *testing.T) {
 	need.Long(t)
-	forReleasesFrom(t, "a62f70ce", "cluster-bursts", writeClusterBursts, checkClusterBursts)
+	forSomeReleases(t, []string{"a62f70ce", "47cac47c"}, "cluster-bursts", writeClusterBursts, checkClusterBursts)
 }
 
 // filling returns as many messages as the default of queue.max_messages.

@@ -29,6 +29,7 @@ func TestClientAPI(*testing.T) {
 	var _ error = client.ErrQueueFull
 	var _ error = client.ErrSessionLost
 	var _ error = client.ErrTooLong
+	var _ error = client.ErrUndeliverable
 	var _ error = client.ErrUnsupported
 	var _ func(filter string, qos packet.QoS) client.Subscription = client.Filter
 	var _ func(err error) string = client.Hint

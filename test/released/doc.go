@@ -1,5 +1,5 @@
-// Package released holds what the releases, commits 1b3d19d, 2f447d3, d4ae2cf1, 807f36e5, a62f70ce and 47cac47c,
-// promise to users and their programs.
+// Package released holds what the releases, commits 1b3d19d, 2f447d3, d4ae2cf1, 807f36e5, a62f70ce, 47cac47c and
+// 68741329, promise to users and their programs.
 //
 // # Names
 //
@@ -13,14 +13,16 @@
 // The archives in testdata/COMMIT have files that the program of that commit wrote: as a broker, as three nodes of a
 // cluster with a monitor, as a leaf with its hub, and with `myelin key`. From d4ae2cf1 on, a further broker and a
 // further cluster have stored users, forwards and a history. From 807f36e5 on, the homes of a broker and of a cluster
-// have stored forwards, probes and receivers, an authority, presence messages and last-seen.jsonl. From a62f70ce on,
-// a further cluster has queues that a burst took beyond their limit, and messages that a sink set aside and retried.
-// From 47cac47c on, the homes have rules on values.
+// have stored forwards, probes and receivers, an authority, presence messages and last-seen.jsonl. In a62f70ce and
+// 47cac47c, a further cluster has queues that a burst took beyond their limit, and messages that a sink set aside and
+// retried. From 47cac47c on, the homes have rules on values. From 68741329 on, a further cluster has large records in
+// parts, and a further broker has declarations.jsonl, alarms.jsonl and rules on discovered devices. Both have users
+// with EMQX's password hashes.
 //
 // Each server was ended with SIGKILL. The tests start today's program on the files, and check that each message arrives
 // once and in order. sessions_test.go says what the clients left, keys_test.go what was sealed, and data_test.go,
-// services_test.go, home_test.go and burst_test.go how the servers ran. All keys, passwords and secrets were made for
-// these tests.
+// services_test.go, home_test.go, burst_test.go, large_test.go and discovery_test.go how the servers ran. All keys,
+// passwords and secrets were made for these tests.
 //
 // The functions named write in these files made the archives, and they are never made again. For a new release, add
 // it to releases in archive_test.go, build its program, and run

@@ -5,6 +5,7 @@ package released
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"regexp"
 
 	"github.com/myelin-mqtt/myelin/internal/dial/raw"
@@ -73,10 +74,7 @@ func checkUsers(b *server, from conn, round string) {
 	b.resume(login(p+"lamp", b.notes.Secrets[p+"lamp"])).leave(0)
 	b.resume(login(p+"lamp", b.notes.Secrets[p+"lamp, next"])).leave(0)
 	for _, name := range []string{"ada", "disabled", "removed"} { // the notes have no password for ada
-		_, err := b.tryConnect(login(p+name, b.notes.Secrets[p+name]))
-		if _, refused := errors.AsType[*raw.RefusedError](err); !refused {
-			b.Errorf("%s connects with the error %v, want a refusal", p+name, err)
-		}
+		b.checkRefused(p+name, b.notes.Secrets[p+name])
 	}
 	b.ctl("user", "enable", p+"disabled")
 	b.resume(login(p+"disabled", b.notes.Secrets[p+"disabled"])).leave(0)
@@ -87,5 +85,44 @@ func checkUsers(b *server, from conn, round string) {
 		if accepted := err == nil; accepted != valid {
 			b.Errorf("the API accepts the token %s: got %t, want %t: %s", token, accepted, valid, out)
 		}
+	}
+}
+
+// configureUsers writes a configuration with stored users, in which anonymous clients may use all topics.
+func (s *site) configureUsers() {
+	s.write("rules.yaml", []byte(`rules: [{allow: both, anonymous: true, topics: ["#"]}]`))
+	s.write("myelin.yaml", []byte(`identity: {enabled: true}
+authentication: {methods: [anonymous], slow_down: 0}
+authorization: {policy: rules.yaml}
+`))
+}
+
+// emqxHashes are hashes of chosenPassword with the salt 5f1c.
+var emqxHashes = []struct{ user, algorithm, hash string }{
+	{"suffix", "sha256:suffix", "45bc7c8af68daaad8fee0447324251d6d293884549c6e06914be6b5f7b6a7867"},
+	{"prefix", "md5:prefix", "3d46d3e6466f0209d0cf409f0702b45d"},
+	{"pbkdf2", "pbkdf2:sha256:4096", "8b2ccf2b97a276fc818d24cbe6992750fb79b4529f9977bb4ab6abc73eee24d1"},
+}
+
+// writeImportedUsers leaves users from EMQX who have never logged in.
+func writeImportedUsers(b *server) {
+	for _, x := range emqxHashes {
+		b.write("users.csv", fmt.Appendf(nil, "user_id,password_hash,salt,plain\n%s,%s,5f1c,true\n", x.user, x.hash))
+		b.ctl("user", "import", "users.csv", "--hash", x.algorithm)
+	}
+}
+
+func checkImportedUsers(b *server) {
+	for _, x := range emqxHashes {
+		b.checkRefused(x.user, "wrong")
+		b.connect(login(x.user, chosenPassword)).leave(0)
+	}
+}
+
+func (b *server) checkRefused(user, password string) {
+	b.Helper()
+	_, err := b.tryConnect(login(user, password))
+	if _, refused := errors.AsType[*raw.RefusedError](err); !refused {
+		b.Errorf("%s connects with the error %v, want a refusal", user, err)
 	}
 }
