@@ -116,6 +116,9 @@ type handler struct{ b *Broker }
 // NewLocal implements transport.Handler.
 func (h *handler) NewLocal() any { return h.b.newWorker() }
 
+// MessageSize implements transport.Handler.
+func (*handler) MessageSize(head []byte) int { return packet.FrameSize(head) }
+
 // Open implements transport.Handler.
 func (h *handler) Open(_ *transport.Turn, io *transport.Conn) {
 	io.Data = &conn{b: h.b, io: io}

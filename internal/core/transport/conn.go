@@ -110,6 +110,8 @@ type extra struct {
 	tls *tlsConn
 	ws  *wsConn
 	g   *gconn // goroutine driver
+
+	segment segmenter // with TLS or WebSocket; used by the writer only
 }
 
 func (c *Conn) ws() *wsConn {

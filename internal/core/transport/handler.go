@@ -20,6 +20,10 @@ type Handler interface {
 	// called, ErrYield until other connections have been served. Any other error ends the connection after the queued
 	// output is written.
 	Feed(t *Turn, c *Conn, b []byte) (used int, err error)
+	// MessageSize returns the size of the outgoing message that head begins with, or 0 if it is no message. head has at
+	// least eight bytes, or the whole message. The sizes decide where TLS records and WebSocket frames end, so the
+	// Handler must append whole messages. MessageSize may be called from any goroutine.
+	MessageSize(head []byte) int
 	// Woken is called after Conn.Wake, once for all earlier calls of Wake, and after Conn.NotifyDrained. It is also
 	// called while the input is paused. Like an error of Feed, an error other than ErrPaused ends the connection.
 	Woken(t *Turn, c *Conn) error

@@ -3,6 +3,7 @@ package transport
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"flag"
 	"io"
 	"net"
@@ -141,6 +142,13 @@ func message(b []byte) int {
 		return 0
 	}
 	return n
+}
+
+func (h *echo) MessageSize(head []byte) int {
+	if len(head) < 4 {
+		return 0
+	}
+	return 4 + int(binary.BigEndian.Uint32(head))
 }
 
 func echoAll(t *Turn, c *Conn, b []byte) (used int, err error) {

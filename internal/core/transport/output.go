@@ -132,7 +132,7 @@ func (c *Conn) wrote(t *Turn, err error) {
 // takeOut detaches the queued chunks for writing, and returns them with their size in bytes. The caller holds mu and is
 // the writer.
 func (c *Conn) takeOut() (q *chunk, n int) {
-	if w := c.ws(); w != nil {
+	if w := c.ws(); w != nil && c.x.segment.left == 0 {
 		w.take(c.out.n == 0)
 	}
 	if l := c.tls(); l != nil {
@@ -147,14 +147,11 @@ func (c *Conn) write(t *Turn, q *chunk, n int) (rest *chunk, done int, err error
 	if c.tls() != nil {
 		return c.tlsWrite(t, q, n)
 	}
-	w := c.ws()
+	if c.ws() != nil {
+		return c.wsWrite(t, q, n)
+	}
 	for done < c.lis.maxFlush {
-		var bufs [][]byte
-		if w == nil {
-			bufs = gather(t.bufs[:0], q, c.lis.maxWrite)
-		} else {
-			bufs = gather(w.begin(t.bufs[:0], n-done), q, w.left)
-		}
+		bufs := gather(t.bufs[:0], q, c.lis.maxWrite)
 		if len(bufs) == 0 {
 			break
 		}
@@ -164,9 +161,6 @@ func (c *Conn) write(t *Turn, q *chunk, n int) (rest *chunk, done int, err error
 			return q, done, err
 		}
 		t.out += uint64(m)
-		if w != nil {
-			m = w.sent(m)
-		}
 		q = sent(t, q, m)
 		done += m
 	}

@@ -43,8 +43,10 @@ type Turn struct {
 	vec  vec    // bufs in the form of the system call
 	ctl  []byte // replies of a ws.Reader
 	raw  []byte // data read from a TLS connection, allocated by the first read
-	seal []byte // data to be encrypted
 	wire []byte // ciphertext to be sent
+
+	scratch []byte         // the plaintext of a record, or the frame headers of a write
+	head    [headSize]byte // the start of a message that is not contiguous in its queue
 
 	block   bool // writes may block
 	free    *chunk

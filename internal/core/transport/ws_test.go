@@ -336,7 +336,7 @@ func TestWSLargeQueue(t *testing.T) {
 		var got []byte
 		for len(got) < len(want) {
 			op, p, err := w.frame()
-			if err != nil || op != 0x82 || len(p) > maxFrame {
+			if err != nil || op != 0x82 || len(p) > maxSegment {
 				t.Fatalf("frame %x of %d bytes, %v", op, len(p), err)
 			}
 			got = append(got, p...)

@@ -8,10 +8,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/transport/ws"
 )
 
-const (
-	maxFrame   = 64 << 10 // maximum payload of a sent frame, because receivers may wait for the whole frame
-	maxControl = 4 << 10  // maximum size of queued pongs; further pings are not answered
-)
+// maxControl is the maximum size of queued pongs. Further pings are not answered.
+const maxControl = 4 << 10
 
 // wsConn is the WebSocket layer of a connection.
 type wsConn struct {
@@ -27,8 +25,7 @@ type wsConn struct {
 	bye []byte // close frame, to be sent at the end
 
 	// Used by the writer only.
-	pre  []byte // to be sent first: control frames and the header of the next frame
-	left int    // unsent payload bytes of the current frame
+	pre []byte // to be sent first: control frames, or the rest of a frame header
 }
 
 // OriginsChanged reports whether Access.Origins has changed since the WebSocket upgrade of c. Only the owner may call
@@ -112,12 +109,9 @@ func (w *wsConn) close(err error) {
 
 func (w *wsConn) pending() bool { return len(w.ctl)+len(w.bye)+len(w.pre) > 0 }
 
-// take hands the queued control frames to the writer, unless a data frame is partly sent. last is true if no output is
+// take hands the queued control frames to the writer. No data frame may be partly sent. last is true if no output is
 // queued, in which case the close frame is included.
 func (w *wsConn) take(last bool) {
-	if w.left > 0 {
-		return
-	}
 	w.pre = append(w.pre, w.ctl...)
 	if w.ctl = w.ctl[:0]; cap(w.ctl) > 64 {
 		w.ctl = nil
@@ -128,26 +122,84 @@ func (w *wsConn) take(last bool) {
 	}
 }
 
-// begin appends to bufs the WebSocket framing that must precede the n bytes of queued output. If no data frame is in
-// progress, it starts a new one.
-func (w *wsConn) begin(bufs [][]byte, n int) [][]byte {
-	if w.left == 0 && n > 0 {
-		w.left = min(n, maxFrame)
-		w.pre = ws.AppendHeader(w.pre, w.left)
-	}
-	if len(w.pre) > 0 {
-		bufs = append(bufs, w.pre)
-	}
-	return bufs
-}
-
-// sent records that n bytes were written, and returns how many of them were payload.
-func (w *wsConn) sent(n int) int {
-	m := min(n, len(w.pre))
-	w.pre = append(w.pre[:0], w.pre[m:]...)
+// dropPrefix removes up to n bytes from the start of w.pre, and returns how many it has removed.
+func (w *wsConn) dropPrefix(n int) int {
+	n = min(n, len(w.pre))
+	w.pre = append(w.pre[:0], w.pre[n:]...)
 	if len(w.pre) == 0 && cap(w.pre) > 64 {
 		w.pre = nil
 	}
-	w.left -= n - m
-	return n - m
+	return n
+}
+
+// wsWrite sends the chain q, which has n bytes, in frames without TLS. It returns the rest of q and how many of its
+// bytes were sent.
+func (c *Conn) wsWrite(t *Turn, q *chunk, n int) (rest *chunk, done int, err error) {
+	for done < c.lis.maxFlush && (done < n || len(c.x.ws.pre) > 0) {
+		m, err := c.writeFrames(t, newCursor(q, n-done))
+		if err != nil {
+			return q, done, err
+		}
+		q = sent(t, q, m)
+		done += m
+	}
+	return q, done, nil
+}
+
+// writeFrames sends as many frames as fit into one system call, and returns how many payload bytes were sent.
+func (c *Conn) writeFrames(t *Turn, start cursor) (int, error) {
+	w := c.x.ws
+	bufs := t.bufs[:0]
+	if len(w.pre) > 0 {
+		bufs = append(bufs, w.pre)
+	}
+	at := start
+	segment := c.x.segment
+	headers := t.scratch[:0]
+	payload := 0
+	for at.unread > 0 && payload < c.lis.maxWrite && len(bufs)+2 <= cap(bufs) {
+		if segment.left == 0 {
+			segment.begin(t, at)
+			from := len(headers)
+			headers = ws.AppendHeader(headers, segment.left)
+			bufs = append(bufs, headers[from:])
+		}
+		p := at.read(min(segment.left, c.lis.maxWrite-payload))
+		bufs = append(bufs, p)
+		segment.left -= len(p)
+		payload += len(p)
+	}
+	t.scratch = headers
+	written, err := c.lis.drv.write(t, c, bufs)
+	clear(bufs)
+	if err != nil {
+		return 0, err
+	}
+	t.out += uint64(written)
+	written -= w.dropPrefix(written)
+	if written < len(headers)+payload {
+		return c.advanceFrames(t, start, written), nil
+	}
+	c.x.segment = segment
+	return payload, nil
+}
+
+// advanceFrames finds the position after a partial write of n bytes, which may be within a frame or its header. It
+// returns how many of these bytes were payload.
+func (c *Conn) advanceFrames(t *Turn, at cursor, n int) (payload int) {
+	w := c.x.ws
+	segment := &c.x.segment
+	for n > 0 {
+		if segment.left == 0 {
+			segment.begin(t, at)
+			w.pre = ws.AppendHeader(w.pre, segment.left)
+			n -= w.dropPrefix(n)
+		}
+		m := min(n, segment.left)
+		at.skip(m)
+		segment.left -= m
+		n -= m
+		payload += m
+	}
+	return payload
 }
