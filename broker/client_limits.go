@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"math"
 	"reflect"
 
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
@@ -87,8 +88,16 @@ func (c *conn) grantLimits(w *worker, u *pendingConnect) (packet.Reason, string)
 		u.agreedKeepAlive = u.KeepAlive
 		u.window = u.ReceiveMax
 		u.windowBytes = max(u.windowBytes, int32(c.b.options().budget().Share(forwardWindow)))
+	} else if n := w.opts.DefaultInflight; n > 0 && n < u.window && !u.announcesWindow() {
+		u.window = n
+		u.defaultWindow = true
 	}
 	return packet.Success, ""
+}
+
+// announcesWindow reports whether the CONNECT contains a Receive Maximum.
+func (u *pendingConnect) announcesWindow() bool {
+	return u.ReceiveMax < math.MaxUint16 || u.ExplicitReceiveMax
 }
 
 // forwardWindow is the minimum size of a forward's send window, in bytes. It is scaled down if memory is small.

@@ -208,3 +208,48 @@ func TestQuotaOfRoles(t *testing.T) {
 		}
 	}
 }
+
+func TestDefaultInflight(t *testing.T) {
+	t.Parallel()
+	const maximum = 9
+	for name, x := range map[string]struct {
+		setting  uint16
+		connect  packet.Connect
+		window   int
+		reported int64
+	}{
+		"not set":           {0, packet.Connect{Version: packet.V311}, maximum, 0},
+		"3.1.1":             {3, packet.Connect{Version: packet.V311, CleanStart: true}, 3, 3},
+		"3.1.1, persistent": {3, packet.Connect{Version: packet.V311}, 3, 3},
+		"not announced":     {3, packet.Connect{}, 3, 3},
+		"lower":             {3, packet.Connect{ReceiveMax: 2}, 2, 0},
+		"higher":            {3, packet.Connect{ReceiveMax: 5}, 5, 0},
+		"highest":           {3, packet.Connect{ReceiveMax: 65535, ExplicitReceiveMax: true}, maximum, 0},
+		"above the maximum": {maximum + 1, packet.Connect{}, maximum, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := start(t, Options{SysInterval: -1, MaxInflight: maximum, DefaultInflight: x.setting})
+			x.connect.ClientID = "slow"
+			c, _ := r.connect(x.connect)
+			c.subscribe("t", 1)
+			for range 2 * maximum {
+				if err := r.Publish(t.Context(), Message{Topic: "t", QoS: 1}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			for range x.window {
+				c.expectMessage("t", "")
+			}
+			c.quiet()
+			var reported int64
+			for _, l := range r.LimitsOf("slow") {
+				if l.Name == "default_inflight" {
+					reported = l.Limit
+				}
+			}
+			if reported != x.reported {
+				t.Errorf("got default_inflight %d among its limits, want %d", reported, x.reported)
+			}
+		})
+	}
+}

@@ -47,6 +47,7 @@ type pendingConnect struct {
 	agreedKeepAlive uint16
 	window          uint16      // QoS 1 and 2 messages that may be in flight to the client
 	windowBytes     int32       // and their bytes
+	defaultWindow   bool        // window is Options.DefaultInflight
 	notBefore       int64       // when a throttled client may go on, in Unix nanoseconds
 	revalidations   uint32      // Broker.revalidations when the CONNECT came
 	ruleChanges     ruleChanges // Options.ruleChanges at that time

@@ -283,6 +283,9 @@ func (c *conn) attach(w *worker, s *session) {
 		s.in.Resume(c.receiveMax, c.aliasMax)
 	}
 	marks := c.startRecording(w)
+	if u.defaultWindow {
+		marks |= markDefaultWindow
+	}
 
 	s.mu.Lock()
 	s.ver = c.ver

@@ -31,7 +31,7 @@ func (b *Broker) lossNotes() (all []judge.Finding) {
 		f := judge.Finding{
 			Trouble: judge.LosesMessages, ClientID: l.ClientID, User: who.User, Address: who.Address, Connected: s.Connected,
 			Departed: !hasSession, Count: l.Messages, Since: l.First, Last: l.Last, Drop: l.Why, Topic: l.Topic,
-			QoS: l.QoS, Retain: l.Retain,
+			QoS: l.QoS, Retain: l.Retain, DefaultWindow: b.defaultWindow(l.ClientID),
 		}
 		if l.Refused {
 			f.Trouble = judge.IsRejected
@@ -97,6 +97,7 @@ func (b *Broker) stallNotes() (all []judge.Finding) {
 		s.mu.Unlock()
 		if f.Count > 0 && f.Last.Sub(f.Since) > judge.StallAfter && len(all) < recent.MaxLosses {
 			f.Address, f.User = b.registry.peer(s)
+			f.DefaultWindow = b.defaultWindow(f.ClientID)
 			all = append(all, f)
 		}
 	}

@@ -73,10 +73,25 @@ func (b *Broker) LimitsOf(clientID string) (all []LimitInfo) {
 	for f, v := range reflect.ValueOf(t.Bounds).Fields() {
 		put(optionName(f.Name), numberIn(v))
 	}
+	put("default_inflight", int64(b.defaultWindow(clientID)))
 	for i := range t.perSecond {
 		for k, x := range t.perSecond[i].list() {
 			put(quota.Names[i][k], int64(x))
 		}
 	}
 	return all
+}
+
+// defaultWindow returns the window of a connected client if Options.DefaultInflight has set it, and otherwise 0.
+func (b *Broker) defaultWindow(clientID string) int {
+	s := b.registry.lookup(clientID)
+	if s == nil {
+		return 0
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.connection() == nil || s.marks.Load()&markDefaultWindow == 0 {
+		return 0
+	}
+	return int(s.out.Send.Max)
 }

@@ -118,6 +118,10 @@ type Options struct {
 	// MaxInflight limits the unacknowledged QoS 1 and 2 messages from the broker to a client. The client's own receive
 	// maximum can be lower.
 	MaxInflight uint16 `key:"limits.max_inflight" default:"1024" range:"1..65535"`
+	// DefaultInflight limits the unacknowledged QoS 1 and 2 messages to a client that announces no receive maximum,
+	// such as every MQTT 3.x client. A low value keeps a slow client's ping response from waiting behind its backlog,
+	// but allows only that many messages for each round trip. 0: only MaxInflight applies.
+	DefaultInflight uint16 `key:"limits.default_inflight" range:"0..65535"`
 	// MaxInflightBytes limits the bytes of the unacknowledged messages to a client: topics, properties and payloads.
 	// One message may always be in flight, whatever its size.
 	MaxInflightBytes int `key:"limits.max_inflight_bytes,bytes" default:"4MiB" range:"1KiB..1024GiB"`

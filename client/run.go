@@ -334,7 +334,7 @@ func (c *Client) connectPacket(ctx context.Context, clean bool) (*packet.Connect
 		Version: c.version, CleanStart: clean, ClientID: c.clientID(), Will: will,
 		Username: c.o.Username, Password: c.o.Password, ReceiveMax: c.o.ReceiveMaximum, MaxPacket: c.o.MaxPacket,
 		AliasMax: uint16(c.o.TopicAliasMaximum), SessionExpiry: c.o.expiry(), RequestResponseInfo: true,
-		RequestProblemInfo: true, User: c.o.User,
+		RequestProblemInfo: true, User: c.o.User, ExplicitReceiveMax: true,
 	}
 	if c.o.KeepAlive > 0 {
 		p.KeepAlive = uint16(max(1, c.o.KeepAlive/time.Second))

@@ -27,6 +27,9 @@ type Connect struct {
 	// ReceiveMax is the number of QoS 1 and 2 messages that the client accepts concurrently. Parse sets it to 65,535 if
 	// it is absent; Append omits 0 and 65,535.
 	ReceiveMax uint16
+	// ExplicitReceiveMax means that the packet contains a ReceiveMax of 65,535, which Append then does not omit.
+	// Servers commonly give a client that omits it a small window.
+	ExplicitReceiveMax bool
 	// MaxPacket is the size in bytes of the largest packet that the client accepts; 0 means no limit.
 	MaxPacket uint32
 	// AliasMax is the highest topic alias that the client accepts; 0 means none.
@@ -156,6 +159,7 @@ func (c *Connect) parseProps(r *reader) error {
 			c.SessionExpiry = ps.num
 		case PropReceiveMaximum:
 			c.ReceiveMax = uint16(ps.num)
+			c.ExplicitReceiveMax = c.ReceiveMax == maxField
 		case PropMaximumPacketSize:
 			c.MaxPacket = ps.num
 		case PropTopicAliasMaximum:
@@ -260,7 +264,7 @@ func (c *Connect) props(w *writer) {
 	if c.SessionExpiry != 0 {
 		w.propU32(PropSessionExpiry, c.SessionExpiry)
 	}
-	if c.ReceiveMax != 0 && c.ReceiveMax != maxField {
+	if c.hasReceiveMax() {
 		w.propU16(PropReceiveMaximum, c.ReceiveMax)
 	}
 	if c.MaxPacket != 0 {
@@ -314,10 +318,15 @@ func (c *Connect) String() string {
 
 func (c *Connect) describe(l *line) {
 	l.addIf(c.SessionExpiry != 0, "session-expiry %d s", c.SessionExpiry)
-	l.addIf(c.ReceiveMax != 0 && c.ReceiveMax != maxField, "receive-max %d", c.ReceiveMax)
+	l.addIf(c.hasReceiveMax(), "receive-max %d", c.ReceiveMax)
 	l.addIf(c.MaxPacket != 0, "max-packet %d B", c.MaxPacket)
 	l.addIf(c.AliasMax != 0, "alias-max %d", c.AliasMax)
 	l.addIf(c.RequestResponseInfo, "response-info")
 	l.addIf(!c.RequestProblemInfo, "no-problem-info")
 	l.addIf(c.HasAuthMethod, "auth %q %d B", c.AuthMethod, len(c.AuthData))
+}
+
+// hasReceiveMax reports whether the packet contains the property Receive Maximum.
+func (c *Connect) hasReceiveMax() bool {
+	return c.ReceiveMax != 0 && (c.ReceiveMax != maxField || c.ExplicitReceiveMax)
 }

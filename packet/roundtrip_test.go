@@ -116,6 +116,7 @@ func genConnect(t *rapid.T, v Version) Packet {
 	}
 	c.SessionExpiry = optional[uint32](t, "expiry")
 	c.ReceiveMax = max(1, rapid.Uint16().Draw(t, "receive"))
+	c.ExplicitReceiveMax = rapid.Bool().Draw(t, "explicit") && c.ReceiveMax == maxField
 	c.MaxPacket = optional[uint32](t, "size")
 	c.AliasMax = optional[uint16](t, "aliases")
 	c.RequestResponseInfo = rapid.Bool().Draw(t, "response")

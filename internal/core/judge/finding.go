@@ -52,6 +52,8 @@ type Finding struct {
 	QoS     packet.QoS       `json:"-"` // of the last message
 	Retain  bool             `json:"-"`
 
+	DefaultWindow int `json:",omitempty"` // the client's window, if limits.default_inflight has set it
+
 	// These fields describe what a device reports, or what a probe has found.
 	Hazard    string      `json:",omitempty"` // such as "a leak"
 	Value     string      `json:",omitempty"` // the value of a detector with its name

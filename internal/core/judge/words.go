@@ -20,7 +20,7 @@ func (f *Finding) Words() cause.Words {
 	case IsStalled:
 		return cause.Words{
 			Seen:    "it has stopped acknowledging messages, so further ones wait",
-			Usually: "its program is blocked, or its buffer is smaller than a message",
+			Usually: "its program is blocked, or its buffer is smaller than a message" + WindowHint(f.DefaultWindow),
 		}
 	case CannotSubscribe:
 		if f.Topic == "" {
@@ -38,12 +38,24 @@ func (f *Finding) Words() cause.Words {
 	return f.connectionWords()
 }
 
+// WindowHint returns the end of a hint about a full window. The argument is the window that limits.default_inflight has
+// set. If it is 0, the setting does not limit the client, and the result is empty.
+func WindowHint(defaultWindow int) string {
+	if defaultWindow == 0 {
+		return ""
+	}
+	return "; limits.default_inflight allows " + phrase.Plural(defaultWindow, "unacknowledged message", "unacknowledged messages") +
+		": raise it if the network has a high latency, or if the client acknowledges in batches"
+}
+
 // usualDrop explains the drop reasons whose names do not.
 func (f *Finding) usualDrop() string {
 	switch {
 	case f.Drop == event.DropQueueFull && !f.Connected:
 		return "it is offline for longer than its queue lasts"
-	case f.Drop == event.DropQueueFull || f.Drop == event.DropSlow:
+	case f.Drop == event.DropQueueFull:
+		return "it reads too slowly" + WindowHint(f.DefaultWindow)
+	case f.Drop == event.DropSlow:
 		return "it reads too slowly"
 	case f.Drop == event.DropRefused:
 		return "a queue is full, or the store or the login service has failed"

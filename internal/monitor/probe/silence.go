@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"sync"
 	"time"
 
@@ -106,7 +107,8 @@ func (r *Run) takeDecryptError() error {
 func (r *Run) listen(ctx context.Context, e *deviceListener, hear messageHandler) error {
 	filter := r.filter()
 	mqtt, suffix := cutSuffix(filter)
-	c, err := r.subscriber(ctx, packet.Connect{CleanStart: true}, mqtt)
+	// A broker's default window would be too small for the messages of a whole fleet.
+	c, err := r.subscriber(ctx, packet.Connect{CleanStart: true, ReceiveMax: math.MaxUint16, ExplicitReceiveMax: true}, mqtt)
 	if err == nil && r.asks {
 		err = r.askForStates(ctx, c)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/core/cause"
+	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/topic"
 )
@@ -410,10 +411,18 @@ func (x *inquiry) backlog() {
 	}
 	if held {
 		x.Add(Some, DeliveryReason{
-			Reason: "waiting", Hint: acknowledge, Count: c.Queued,
+			Reason: "waiting", Hint: acknowledge + x.windowHint(), Count: c.Queued,
 			Text: phrase.Plural(c.Queued, "message waits", "messages wait") + " until the client has acknowledged earlier ones",
 		})
 	}
+}
+
+// windowHint names limits.default_inflight if that setting limits the subscriber.
+func (x *inquiry) windowHint() string {
+	if x.Connection == nil {
+		return ""
+	}
+	return judge.WindowHint(x.Connection.DefaultWindow)
 }
 
 func (x *inquiry) rulesHint(filter string) string {

@@ -85,6 +85,7 @@ type Connection struct {
 	Unacknowledged   []time.Time       // when these messages of the topic were published, the oldest first
 	Oldest           time.Time         // the same for the oldest message of any topic
 	Forbidden        map[string]string // the access rules that keep topics from it
+	DefaultWindow    int               // its window, if limits.default_inflight has set it
 }
 
 // Limits on how much one broker gathers about other topics and clients.
@@ -246,6 +247,11 @@ func connectionOf(b *broker.Broker, q *Question) *Connection {
 	s, _ := b.Session(q.Client)
 	c := &Connection{Outbound: s.Outbound, Queued: s.Queued, Sent: s.PublishOut, Forbidden: map[string]string{}}
 	c.Unsent = hidden.Get(b).Unsent(q.Client)
+	for _, l := range b.LimitsOf(q.Client) {
+		if l.Name == "default_inflight" {
+			c.DefaultWindow = int(l.Limit)
+		}
+	}
 	err := b.UnacknowledgedMessages(q.Client, func(m broker.UnacknowledgedMessage) bool {
 		if c.Oldest.IsZero() {
 			c.Oldest = m.Published

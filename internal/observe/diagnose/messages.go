@@ -209,10 +209,10 @@ func (x *inquiry) tooEarly(m broker.Activity, n int, subscribed time.Time) Deliv
 }
 
 // lossHint returns advice on how to avoid losing messages for the given reason.
-func lossHint(why broker.DropReason) string {
+func (x *inquiry) lossHint(why broker.DropReason) string {
 	switch why {
 	case broker.DropQueueFull:
-		return "the client must come back sooner or read faster; or raise queue.max_messages or queue.max_bytes"
+		return "the client must come back sooner or read faster; or raise queue.max_messages or queue.max_bytes" + x.windowHint()
 	case broker.DropRefused:
 		return "usual cause: a queue or the disk is full; raise queue.max_messages or queue.max_bytes, or make room"
 	case broker.DropSlow:
@@ -238,7 +238,7 @@ func (x *inquiry) losses() {
 			v = No
 		}
 		x.Add(v, DeliveryReason{
-			Reason: why.String(), Hint: lossHint(why), Count: len(lost), Last: lost[0].At,
+			Reason: why.String(), Hint: x.lossHint(why), Count: len(lost), Last: lost[0].At,
 			Text: atLeast(x.lacksLosses(), phrase.Plural(len(lost), "message to the client was", "messages to the client were")) +
 				" dropped: " + why.String(),
 		})
@@ -247,18 +247,18 @@ func (x *inquiry) losses() {
 		theirs := !l.Refused || l.ClientID == x.lastMessage().ClientID
 		if len(x.messages) > 0 && theirs && x.mayConcernLast(l.Last) && !x.has(l.Why.String()) {
 			x.doubtful = true
-			x.Add(Some, unnamedLoss(&l))
+			x.Add(Some, x.unnamedLoss(&l))
 		} else if len(x.messages) > 0 && theirs && x.now.Sub(l.Last) <= justNow && !x.has(l.Why.String()) {
-			x.Add(Unknown, unnamedLoss(&l))
+			x.Add(Unknown, x.unnamedLoss(&l))
 		} else if len(x.messages) == 0 && !l.Refused && !x.has(l.Why.String()) { // they may be from before a restart
-			x.Add(remark, unnamedLoss(&l))
+			x.Add(remark, x.unnamedLoss(&l))
 		}
 	}
 }
 
-func unnamedLoss(l *broker.Loss) DeliveryReason {
+func (x *inquiry) unnamedLoss(l *broker.Loss) DeliveryReason {
 	return DeliveryReason{
-		Reason: l.Why.String(), Hint: lossHint(l.Why), Count: int(l.Messages), Last: l.Last,
+		Reason: l.Why.String(), Hint: x.lossHint(l.Why), Count: int(l.Messages), Last: l.Last,
 		Text: fmt.Sprintf("%s has lost at least %s (%s); the broker does not remember the topic of each",
 			l.ClientID, phrase.Count(l.Messages, "message"), l.Why),
 	}

@@ -182,11 +182,12 @@ const filters = (all, client, page) =>
 
 /** @param {Client} it */
 function uses(it) {
+  const hasDefaultWindow = it.limits.some(({ name }) => name === 'default_inflight')
   /** @type {[string, number, string, (n: number) => string][]} */
   const all = [
     ['Waiting messages', it.queued, 'queue.max_messages', count],
     ['Queue size', it.bytes, 'queue.max_bytes', bytes],
-    ['Unacknowledged messages', it.inflight, 'max_inflight', count],
+    ['Unacknowledged messages', it.inflight, hasDefaultWindow ? 'default_inflight' : 'max_inflight', count],
     ['Subscriptions', it.subscriptions, 'max_subscriptions', count],
     ['Not yet written to its socket', it.outbound, '', bytes],
   ]
