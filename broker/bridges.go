@@ -13,6 +13,9 @@ import (
 
 // A bridge reports whether it is connected with a retained message and a will to $SYS/broker/connection/NAME/state.
 // Every client may do so for its own client identifier, because MQTT 5 bridges do not say that they are bridges.
+//
+// The access rules apply to the state. But Mosquitto sends it by default, and its bridge works without it, so a denial
+// neither refuses the connection nor counts as a problem of the client.
 const (
 	bridgePrefix = "$SYS/broker/connection/"
 	bridgeSuffix = "/state"

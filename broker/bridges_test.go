@@ -84,6 +84,34 @@ func TestBridgeStateNeedsTheRight(t *testing.T) {
 	}
 }
 
+// TestBridgeWithDeniedState checks that a bridge works although the access rules deny its state. The will and the
+// message are counted, but neither published nor remembered as a problem.
+func TestBridgeWithDeniedState(t *testing.T) {
+	t.Parallel()
+	name := fmt.Sprintf(stateAt, "edge")
+	for _, v := range []packet.Version{packet.V31, packet.V311, packet.V5} {
+		acl := &rules{deny: map[string]bool{name: true, "secret": true}, late: map[string]bool{}}
+		r := start(t, Options{SysInterval: -1, Authorizer: acl})
+		r.bridge("edge", v)
+		p := r.bridge("edge", v) // the takeover makes the first will due
+		p.subscribe("t", 1)
+		if _, published := r.sys.Get(name); published {
+			t.Errorf("%v: the denied state was published", v)
+		}
+		if denied, dropped := r.stats.DeniedPublishes.Load(), r.stats.drops[DropDenied].Load(); denied != 4 || dropped != 2 {
+			t.Errorf("%v: %d denied and %d dropped, want 4 and 2", v, denied, dropped)
+		}
+		if len(r.RecentLosses("edge"))+len(r.Denials("")) != 0 {
+			t.Errorf("%v: got the losses %v and the denials %v, want none", v, r.RecentLosses("edge"), r.Denials(""))
+		}
+		p.send(message("secret", "1", 1, 2))
+		expect[*packet.Ack](p)
+		if log := r.logs.String(); len(r.RecentLosses("edge")) != 1 || !strings.Contains(log, "secret") {
+			t.Errorf("%v: got the losses %v, want another denied message there and in the log:\n%s", v, r.RecentLosses("edge"), log)
+		}
+	}
+}
+
 // TestBridgeStatesAreBounded checks that many client identifiers do not fill the memory with states.
 func TestBridgeStatesAreBounded(t *testing.T) {
 	t.Parallel()

@@ -389,8 +389,11 @@ func (c *conn) authorizeWill(w *worker) error {
 			return c.pauseOrRefuse(w, answer.undecided())
 		case Deny:
 			c.b.stats.DeniedPublishes.Add(1)
-			w.emit(c.deniedEvent(u.Will.Topic, u.Will.QoS, u.Will.Retain))
-			if f := w.opts.readFilter; f != nil && f.Filters() { // as with Mosquitto, rules then deny only messages
+			bridgeState := isBridgeState(u.id, []byte(u.Will.Topic), u.Will.Payload)
+			if !bridgeState {
+				w.emit(c.deniedEvent(u.Will.Topic, u.Will.QoS, u.Will.Retain))
+			}
+			if f := w.opts.readFilter; bridgeState || (f != nil && f.Filters()) { // as with Mosquitto, only the message is denied
 				c.logDeniedWill(answer.rule)
 				u.Will = nil
 				return nil

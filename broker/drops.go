@@ -94,6 +94,16 @@ func (b *Broker) recordDenial(s *session, m *packet.Publish, rule string) {
 	b.recordRefusal(s, m, DropDenied, rule)
 }
 
+// recordHarmlessDenial is like recordDenial, but leads to no finding. The client's next denial is still logged.
+func (b *Broker) recordHarmlessDenial(s *session, m *packet.Publish, rule string) {
+	b.stats.DeniedPublishes.Add(1)
+	b.stats.drops[DropDenied].Add(1)
+	e := dropEvent(event.Refused, s, m, DropDenied)
+	e.Harmless = true
+	b.emit(e)
+	b.logDropHourly(m, DropDenied, rule, []any{"client", s.ClientID()})
+}
+
 // recordStoreRefusal records a message that the store has refused. If a subscriber's full queue was the cause, the loss
 // is attributed to that subscriber, and otherwise to the publisher. m is nil if the store refused the message
 // asynchronously.
@@ -109,17 +119,21 @@ func (b *Broker) recordStoreRefusal(from *session, m *packet.Publish, err error)
 
 func (b *Broker) countDrop(kind event.Kind, s *session, m *packet.Publish, why DropReason, blame string, more ...any) {
 	b.stats.drops[why].Add(1)
-	e := messageEvent(kind, s, m)
-	e.Why = why
-	if m != nil { // else only the store has the message
-		e.Topic = string(m.Topic())
-	}
-	b.emit(e)
+	b.emit(dropEvent(kind, s, m, why))
 	if s == nil {
 		b.logDropHourly(m, why, blame, more)
 	} else if s.firstOnConnection(1 << why) {
 		b.logDrop(s, m, why, blame, more)
 	}
+}
+
+func dropEvent(kind event.Kind, s *session, m *packet.Publish, why DropReason) event.Event {
+	e := messageEvent(kind, s, m)
+	e.Why = why
+	if m != nil { // else only the store has the message
+		e.Topic = string(m.Topic())
+	}
+	return e
 }
 
 // firstOnConnection reports whether a kind of problem occurs for the first time on the current connection, so that it

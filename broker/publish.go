@@ -91,6 +91,7 @@ const (
 	handleNormally publishHandling = iota
 	handleDuplicate
 	handleBridgeState
+	refuseBridgeState
 	refuseDenied
 	refuseLargePacket
 	refuseLargePayload
@@ -103,6 +104,8 @@ func (w *worker) handlingOf(in *incoming, p *packet.Publish, v sess.Verdict, acc
 	switch {
 	case v.Duplicate:
 		return handleDuplicate
+	case access != Allow && bridgeState:
+		return refuseBridgeState
 	case access != Allow:
 		return refuseDenied
 	case in.skipped > 0:
@@ -133,6 +136,9 @@ func (c *conn) answerUndistributed(w *worker, in *incoming, p *packet.Publish, v
 		}
 	case handleBridgeState:
 		return c.onBridgeState(w, p, v)
+	case refuseBridgeState:
+		w.b.recordHarmlessDenial(c.s, p, ruleName(rule))
+		c.ackDropped(w, p, v, packet.NotAuthorized)
 	case refuseDenied:
 		return c.denyPublish(w, p, v, rule)
 	case refuseLargePacket:

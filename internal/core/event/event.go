@@ -63,6 +63,7 @@ type Event struct {
 	QoS        packet.QoS
 	Retain     bool
 	Why        DropReason
+	Harmless   bool   // the client works without the refused message
 	Failed     bool   // the client has sent no normal DISCONNECT
 	Subscribes bool   // the session has a subscription
 	Sampled    bool   // later messages on this topic get no event during this second

@@ -124,7 +124,7 @@ func (m *Memory) Read(e event.Event) {
 	case event.Unacknowledged:
 		m.unacknowledged.put(unacknowledged{m.o.Now(), cut(e.ClientID), cut(string(e.Message.Topic())), checksum(e.Message.Payload())})
 	case event.Lost, event.Refused:
-		if e.ClientID != "" {
+		if e.ClientID != "" && !e.Harmless {
 			m.addLoss(&e)
 		}
 	}
