@@ -17,6 +17,7 @@ import (
 // Reach is how devices reach the broker.
 type Reach struct {
 	Hosts              []string         // IP addresses first
+	TLSHosts           []string         // replace Hosts with TLS: those that a certificate from ACME or a file is valid for
 	TLSPort, PlainPort int              // 0: there is no such listener
 	CA                 string           // in PEM, if the broker has an authority of its own
 	Key                crypto.PublicKey // of the certificate from that authority
@@ -53,6 +54,9 @@ func (k Kind) Settings(l Login) Settings {
 	if l.Plain = l.TLSPort == 0 || (l.Plain && l.PlainPort != 0); l.Plain && l.PlainPort == 0 {
 		return Settings{Notes: []string{"The broker has no TCP listener that other machines can reach."}}
 	}
+	if !l.Plain && len(l.TLSHosts) > 0 {
+		l.Hosts = l.TLSHosts
+	}
 	s := Settings{Host: l.host(), Port: l.port(), TLS: !l.Plain}
 	s.Text, s.Notes = k.settings(&l)
 	if hint := k.nameHint(l.User); hint != "" {
@@ -60,6 +64,8 @@ func (k Kind) Settings(l Login) Settings {
 	}
 	if l.Plain {
 		s.Notes = append(s.Notes, "This connection is not encrypted: others on the network can read the password.")
+	} else if !l.ownCA() && len(l.TLSHosts) == 0 {
+		s.Notes = append(s.Notes, "The broker's certificate is not valid for "+l.host()+". Put a name that it covers into tls.names.")
 	}
 	if l.Problem.Text != "" {
 		s.Notes = append(s.Notes, l.Problem.Text+" "+l.Problem.Hint)
@@ -226,6 +232,9 @@ func homeAssistant(l *Login) (text string, notes []string) {
 		notes = append(notes, saveCA+" Upload it in the advanced options.")
 	} else if !l.Plain {
 		text += "Broker certificate validation: Auto\n"
+	}
+	if !l.Plain {
+		notes = append(notes, "If the advanced options are missing, turn on Advanced mode in your Home Assistant profile.")
 	}
 	return text, notes
 }

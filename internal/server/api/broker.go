@@ -80,7 +80,7 @@ type Listener struct {
 
 // Reach is the address that devices connect to.
 type Reach struct {
-	Hosts     []string `json:"hosts" doc:"IP addresses of the broker, and then its names."`
+	Hosts     []string `json:"hosts" doc:"IP addresses and names of the broker. Those that its certificate is valid for come first."`
 	TLSPort   int      `json:"tls_port,omitempty" doc:"The port with TLS. Absent: there is none."`
 	PlainPort int      `json:"plain_port,omitempty" doc:"The port without TLS. Absent: there is none."`
 	Authority bool     `json:"authority" doc:"Devices need the certificate that authority prints."`

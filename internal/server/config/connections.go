@@ -29,7 +29,8 @@ type TLS struct {
 	// handshakes need much less CPU time. Existing keys stay.
 	AuthorityKey string `key:"authority_key" default:"rsa" words:"rsa ecdsa" reload:"restart"`
 	// Host names and IP addresses under which devices reach the broker, for the certificate of this authority. It also
-	// has the machine's name and addresses. None: devices are told these addresses.
+	// has the machine's name and addresses. None: devices are told these addresses. With ACME or certificate files,
+	// devices are told the names that the certificate covers; a wildcard certificate needs one.
 	Names []string `key:"names" check:"name" reload:"restart"`
 	// DER file with the authority's OCSP response for the certificate, which is sent to clients; for several
 	// certificates, one each in the same order, or `""`.

@@ -197,9 +197,18 @@ func (d *daemon) prepareCerts(next config.Config) (all []listenerCerts, commit f
 		for _, p := range prepared {
 			p.Commit()
 		}
+		d.certsMu.Lock()
 		d.certs = all
+		d.certsMu.Unlock()
 		d.watchNewCerts()
 	}, faults.Err()
+}
+
+// currentCerts returns the certificates of the listeners. Any goroutine may call it, and read their url and set.
+func (d *daemon) currentCerts() []listenerCerts {
+	d.certsMu.Lock()
+	defer d.certsMu.Unlock()
+	return d.certs
 }
 
 // refreshCerts reloads the changed certificates of each listener separately.

@@ -247,6 +247,7 @@ type daemon struct {
 	linkTo           io.Writer
 	welcomes         bool // see Process.Welcome
 	certs            []listenerCerts
+	certsMu          sync.Mutex   // held to replace certs, see currentCerts
 	web              *certs.Set   // of the HTTP server; nil: no TLS
 	issuer           certs.Issuer // nil: there is none
 	stops            *stopping

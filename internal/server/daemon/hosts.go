@@ -63,11 +63,46 @@ func deviceHosts(c config.Config, machine []string) []string {
 // It is meant for a server that listens on all interfaces.
 func remoteHost(c config.Config, machine []string) string {
 	for _, h := range slices.Concat(deviceHosts(c, machine), machine) {
-		if h != "localhost" && !net.ParseIP(h).IsLoopback() {
+		if !isLoopback(h) {
 			return h
 		}
 	}
 	return "localhost"
+}
+
+func isLoopback(host string) bool { return host == "localhost" || net.ParseIP(host).IsLoopback() }
+
+// tlsHosts returns the hosts under which devices accept the certificate of listener i, if that comes from ACME or from
+// files. bound holds the hosts at which the listener accepts connections.
+func tlsHosts(c config.Config, i int, all []listenerCerts, bound []string) []string {
+	if i >= len(c.Listeners) { // during a reload
+		return nil
+	}
+	if issued(c.Listeners[i]) {
+		return chooseHosts(c.ACME.Domains, c.TLS.Names, bound)
+	}
+	for j := range all {
+		if s := &all[j]; s.url == c.Listeners[i].URL && s.set != nil {
+			return chooseHosts(s.set.Hosts(), c.TLS.Names, bound)
+		}
+	}
+	return nil
+}
+
+// chooseHosts returns hosts that a certificate is valid for, or nil if it knows none. It prefers those of tls.names,
+// then those that the listener is bound to, and then the certificate's own.
+func chooseHosts(certified, names, bound []string) []string {
+	own := usable(certified)
+	if !slices.ContainsFunc(bound, isLoopback) {
+		own = slices.DeleteFunc(own, isLoopback)
+	}
+	for _, hosts := range [][]string{names, bound, own} {
+		hosts = slices.DeleteFunc(usable(hosts), func(h string) bool { return !certs.Covers(certified, h) })
+		if len(hosts) > 0 {
+			return hosts
+		}
+	}
+	return nil
 }
 
 // usable returns the names that are valid in a certificate, normalized and without duplicates.
@@ -99,10 +134,15 @@ func (d *daemon) reach() (r accounts.Reach) {
 				continue
 			}
 			*port, _ = strconv.Atoi(u.Port())
+			bound := hostsOf(u.Hostname(), machine.addresses)
 			if r.Hosts == nil {
-				r.Hosts = hostsOf(u.Hostname(), machine.addresses)
+				r.Hosts = bound
 			}
-			if c := d.Current.Load(); i < len(c.Listeners) && issued(c.Listeners[i]) {
+			c := d.Current.Load()
+			if u.Scheme == "tls" {
+				r.TLSHosts = tlsHosts(*c, i, d.currentCerts(), bound)
+			}
+			if i < len(c.Listeners) && issued(c.Listeners[i]) {
 				d.addAuthority(&r, machine.addresses)
 			}
 		}
@@ -116,11 +156,13 @@ func (d *daemon) reach() (r accounts.Reach) {
 // publicAddress returns the hosts and ports that devices connect to, in the form of the API, or nil if there are none.
 func (d *daemon) publicAddress() *api.Reach {
 	r := d.reach()
-	if len(r.Hosts) == 0 {
+	others := slices.DeleteFunc(r.Hosts, func(h string) bool { return slices.Contains(r.TLSHosts, h) })
+	hosts := slices.Concat(r.TLSHosts, others)
+	if len(hosts) == 0 {
 		return nil
 	}
 	return &api.Reach{
-		Hosts: r.Hosts, TLSPort: r.TLSPort, PlainPort: r.PlainPort, Authority: r.CA != "",
+		Hosts: hosts, TLSPort: r.TLSPort, PlainPort: r.PlainPort, Authority: r.CA != "",
 		Problem: r.Problem.Text, Hint: r.Problem.Hint,
 	}
 }

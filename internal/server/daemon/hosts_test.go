@@ -32,3 +32,31 @@ func TestDeviceHosts(t *testing.T) {
 		}
 	}
 }
+
+func TestChooseHosts(t *testing.T) {
+	for _, x := range []struct{ certified, names, bound, want string }{
+		{"a.example b.example", "", "192.0.2.1", "a.example b.example"},
+		{"a.example B.example", "192.0.2.1 b.example", "192.0.2.1", "b.example"},
+		{"a.example", "other.example", "192.0.2.1", "a.example"},
+		{"a.example 192.0.2.2", "", "192.0.2.1 192.0.2.2", "192.0.2.2"},
+		{"a.example *.a.example", "x.y.a.example mqtt.a.example", "192.0.2.1", "mqtt.a.example"},
+		{"*.a.example", "", "192.0.2.1", ""},
+		{"localhost 127.0.0.1", "", "192.0.2.1", ""},
+		{"localhost", "", "127.0.0.1", "localhost"},
+	} {
+		got := chooseHosts(strings.Fields(x.certified), strings.Fields(x.names), strings.Fields(x.bound))
+		if strings.Join(got, " ") != x.want {
+			t.Errorf("%+v: got %v, want %s", x, got, x.want)
+		}
+	}
+}
+
+func TestWelcomeWithACME(t *testing.T) {
+	addresses := []string{"tcp://192.0.2.1:1883", "tls://:8883"}
+	c := config.Config{Listeners: []config.Listener{{URL: addresses[0]}, {URL: addresses[1], TLS: &config.TLS{}}}}
+	c.ACME.Domains = []string{"mqtt.example"}
+	want := "  tcp://192.0.2.1:1883\n  tls://mqtt.example:8883\n"
+	if got := Welcome(c, addresses, nil); !strings.HasSuffix(got, want) {
+		t.Errorf("got %q, want it to end with %q", got, want)
+	}
+}

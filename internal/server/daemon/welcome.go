@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"crypto/x509"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/url"
 	"strings"
@@ -14,26 +15,35 @@ import (
 // welcome returns what a user needs after the first start: where devices connect, and how to recognize the certificate.
 func (d *daemon) welcome() string {
 	own, _ := d.ownCertificate()
-	return Welcome(d.Started, d.Broker.Addresses(), own)
+	return welcomeText(d.Started, d.Broker.Addresses(), own, d.currentCerts())
 }
 
 // Welcome returns the text that tells a user where devices connect and how to recognize the broker's certificate. The
 // parameter addresses lists the URLs of the listeners. The last argument is the certificate from the broker's own
 // authority, or nil.
 func Welcome(c config.Config, addresses []string, own *x509.Certificate) string {
+	all, _, _ := openCerts(c, nil, slog.New(slog.DiscardHandler)) // only for the names in files; the broker reports errors
+	return welcomeText(c, addresses, own, all)
+}
+
+func welcomeText(c config.Config, addresses []string, own *x509.Certificate, all []listenerCerts) string {
 	var b strings.Builder
 	b.WriteString("\nThe broker is ready. Devices connect to:\n\n")
 	machine := readNetwork()
 	hosts := deviceHosts(c, machine.addresses)
 	onAll := false
-	for _, address := range addresses {
+	for i, address := range addresses {
 		u, err := url.Parse(address)
-		if err != nil || u.Port() == "" || hostsOf(u.Hostname(), nil) != nil {
+		if err != nil || u.Port() == "" {
 			fmt.Fprintf(&b, "  %s\n", address)
 			continue
 		}
-		onAll = true
-		for _, h := range hosts {
+		shown := tlsHosts(c, i, all, hostsOf(u.Hostname(), machine.addresses))
+		if shown == nil {
+			shown = hostsOf(u.Hostname(), hosts)
+			onAll = onAll || hostsOf(u.Hostname(), nil) == nil
+		}
+		for _, h := range shown {
 			fmt.Fprintf(&b, "  %s://%s%s\n", u.Scheme, net.JoinHostPort(h, u.Port()), u.Path)
 		}
 	}
