@@ -12,6 +12,7 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/test/faulty"
+	"github.com/myelin-mqtt/myelin/test/inprocess"
 )
 
 // TestRoll checks that a device that stops publishing becomes silent and, with forget_after, gone,
@@ -161,4 +162,17 @@ func TestConcurrentFirstRuns(t *testing.T) {
 	}
 	runs.Wait()
 	p.Close()
+}
+
+func TestListenerIsNotLimitedByTheDefaultWindow(t *testing.T) {
+	b, address := inprocess.Start(t, broker.Options{DefaultInflight: 1}, broker.Listener{URL: "tcp://127.0.0.1:0"})
+	p := compile(t, Check{Kind: "silence", Target: address, ClientID: "watch", Subscribe: "home/#", Silent: time.Minute})
+	if r := p.Run(t.Context(), Occasion{}); r.Class != OK {
+		t.Fatalf("got %+v, want a successful run", r)
+	}
+	limits := b.LimitsOf("watch")
+	isDefault := func(l broker.LimitInfo) bool { return l.Name == "default_inflight" }
+	if len(limits) == 0 || slices.ContainsFunc(limits, isDefault) {
+		t.Errorf("got %v, want the limits of a connected client without default_inflight", limits)
+	}
 }
