@@ -1,7 +1,7 @@
 #!/bin/sh
 # Installs what the interop tests need: Mosquitto's broker and tools, Prometheus, PostgreSQL, InfluxDB,
-# VictoriaMetrics, HAProxy, nginx, OpenSSL, tshark, BearSSL, mbedTLS and Python (Debian or Ubuntu), Helm, the npm
-# client, the Go modules. It may be run again at any time, asks nothing, and leaves no service running.
+# VictoriaMetrics, HAProxy, nginx, OpenSSL, tshark, BearSSL, mbedTLS, Python and MQTT libraries (Debian or Ubuntu),
+# Helm, the npm client, the Go modules. It may be run again at any time, asks nothing, and leaves no service running.
 set -eu
 cd "$(dirname "$0")"
 
@@ -26,6 +26,11 @@ echo '#include <bearssl.h>' | cc -E - >/dev/null 2>&1 || missing="$missing libc6
 echo '#include <mbedtls/ssl.h>' | cc -E - >/dev/null 2>&1 || missing="$missing libmbedtls-dev"
 command -v python3 >/dev/null || missing="$missing python3"
 /usr/bin/python3 -c "import jinja2" 2>/dev/null || missing="$missing python3-jinja2"
+# For TestLibraries.
+/usr/bin/python3 -c "import paho.mqtt" 2>/dev/null || missing="$missing python3-paho-mqtt"
+/usr/bin/python3 -c "import asyncio_mqtt" 2>/dev/null || missing="$missing python3-asyncio-mqtt"
+echo '#include <MQTTClient.h>' | cc -E - >/dev/null 2>&1 || missing="$missing libpaho-mqtt-dev"
+echo '#include <mosquitto.h>' | cc -E - >/dev/null 2>&1 || missing="$missing libmosquitto-dev"
 # For the test of the Home Assistant add-on.
 command -v curl >/dev/null || missing="$missing curl"
 command -v jq >/dev/null || missing="$missing jq"

@@ -9,6 +9,7 @@
 // network of its own, which needs root or `unshare -r`. prometheus_test.go scrapes the broker with Prometheus, and
 // tests the alerts with its tool. cells_test.go runs deploy/cells with HAProxy, and helm_test.go the pods of the chart.
 // helmupgrade_test.go installs and upgrades the chart in a real API server, if the flag -kubernetes names one.
+// libraries_test.go compares how client libraries for Python, C and JavaScript work with Myelin and with Mosquitto.
 //
 // Environment:
 //

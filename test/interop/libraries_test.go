@@ -1,0 +1,166 @@
+package interop
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/client"
+)
+
+// TestLibraries runs the same scenarios with each client library against Mosquitto and against Myelin's generated
+// configuration. It fails where only Myelin is late, loses a message or drops the connection.
+// docs/tasks/apps.md lists the libraries.
+func TestLibraries(t *testing.T) {
+	if os.Getenv("MYELIN_TCP") != "" {
+		t.Skip("a broker that runs already has a configuration of its own")
+	}
+	t.Parallel()
+	reference := defaultMosquitto(t)
+	var brokers []*libraryBroker
+	for _, driver := range drivers() {
+		brokers = append(brokers, generatedMyelin(t, driver))
+	}
+	// Another Python in PATH does not see Debian's packages.
+	python := func(loop string) []string { return []string{"/usr/bin/python3", "testdata/library.py", loop} }
+	for _, library := range []struct {
+		name                string
+		command, transports []string
+	}{
+		{"paho-python", python("own"), allTransports()},
+		{"paho-python-external", python("external"), allTransports()},
+		{"asyncio-mqtt", python("asyncio"), allTransports()},
+		{"paho-c", []string{compile(t, "paho", "-lpaho-mqtt3cs")}, allTransports()},
+		{"libmosquitto", []string{compile(t, "libmosquitto", "-lmosquitto")}, []string{"tcp", "tls"}},
+		{"mqtt.js", []string{"node", "js/library.js"}, allTransports()},
+	} {
+		for _, transport := range library.transports {
+			t.Run(library.name+"/"+transport, func(t *testing.T) {
+				t.Parallel()
+				newClient := func(b *libraryBroker) *libraryClient { return newLibraryClient(t, b, library.command, transport) }
+				compareBrokers(t, reference, brokers, newClient)
+			})
+		}
+	}
+}
+
+func compareBrokers(t *testing.T, reference *libraryBroker, brokers []*libraryBroker, newClient func(*libraryBroker) *libraryClient) {
+	// The scenarios share a client until one fails, because starting a program costs more than all of them.
+	clients := map[*libraryBroker]*libraryClient{}
+	play := func(b *libraryBroker, scenario func(*libraryClient) error) error {
+		if clients[b] == nil {
+			clients[b] = newClient(b)
+		}
+		err := scenario(clients[b])
+		if !slices.Contains(clients[b].seen, "connected") {
+			t.Fatalf("the client did not connect to %s (deps.sh installs the libraries): %v", b.name, err)
+		}
+		if err != nil {
+			delete(clients, b)
+		}
+		return err
+	}
+	for _, scenario := range []struct {
+		name string
+		run  func(*libraryClient) error
+	}{
+		{"500 queued for a slow handler", queuedForSlowHandler}, // first, while the client is offline
+		{"60 retained messages", whenConnected(sixtyRetained)},
+		{"five at once, then silence", whenConnected(fiveAtOnce)},
+		{"an echo at QoS 1", whenConnected(echoAtQoS1)},
+		{"six SUBSCRIBEs in a row", whenConnected(sixSubscribes)},
+		{"5 kB", whenConnected(fiveKilobytes)},
+	} {
+		theirs := play(reference, scenario.run)
+		if theirs != nil {
+			t.Logf("%s, with %s: %v", scenario.name, reference.name, theirs)
+		}
+		for _, b := range brokers {
+			switch ours := play(b, scenario.run); {
+			case ours == nil:
+			case theirs != nil:
+				t.Logf("%s, also with %s: %v", scenario.name, b.name, ours)
+			case errors.Is(ours, errLate), errors.Is(ours, errLost): // each further one would take wait.Patience
+				t.Fatalf("%s, only with %s: %v", scenario.name, b.name, ours)
+			default:
+				t.Errorf("%s, only with %s: %v", scenario.name, b.name, ours)
+			}
+		}
+	}
+}
+
+func whenConnected(scenario func(*libraryClient) error) func(*libraryClient) error {
+	return func(c *libraryClient) error {
+		if c.cmd.Process == nil {
+			c.start()
+			if err := c.expect(nil, "connected"); err != nil {
+				return err
+			}
+		}
+		return scenario(c)
+	}
+}
+
+// queuedForSlowHandler counts the messages that a client must handle before it sees the answer to a request. A slow
+// client disconnects if its PINGRESP is too far behind. The handler's time is calculated, so that the machine's speed
+// does not matter. The libraries cannot ping on demand, so the request is a PUBLISH that both brokers deny. They
+// acknowledge it at once, whereas an accepted one would wait until the history has it on the disk.
+func queuedForSlowHandler(c *libraryClient) error {
+	const (
+		perMessage = 80 * time.Millisecond
+		keepAlive  = 10 * time.Second
+	)
+	backlog := numbered(500)
+	c.send(1, "publish $SYS/denied")
+	c.send(1, backlog...)
+	c.start()
+	if err := c.expect(backlog, "connected", "puback"); err != nil {
+		return err
+	}
+	ahead := slices.Index(c.seen, "puback") - 1 // without "connected"
+	if time.Duration(ahead)*perMessage > keepAlive {
+		return fmt.Errorf("an answer waits behind %d messages: at %v each, a client with a keep alive of %v drops the connection",
+			ahead, perMessage, keepAlive)
+	}
+	return nil
+}
+
+func sixtyRetained(c *libraryClient) error {
+	states := numbered(60)
+	var messages []*client.Message
+	for _, state := range states {
+		messages = append(messages, &client.Message{Topic: c.id + "/retained/" + state, Payload: []byte(state), QoS: 1, Retain: true})
+	}
+	c.publish(messages)
+	c.send(0, "subscribe "+c.id+"/retained/#")
+	return c.expect(states, "suback")
+}
+
+func fiveAtOnce(c *libraryClient) error {
+	c.send(0, numbered(5)...)
+	return c.expect(numbered(5))
+}
+
+func echoAtQoS1(c *libraryClient) error {
+	c.send(0, "publish "+c.topic)
+	return c.expect([]string{"echo"}, "puback")
+}
+
+func sixSubscribes(c *libraryClient) error {
+	command := []string{"subscribe"}
+	for _, level := range numbered(6) {
+		command = append(command, c.id+"/"+level)
+	}
+	c.send(0, strings.Join(command, " "))
+	return c.expect(nil, slices.Repeat([]string{"suback"}, 6)...)
+}
+
+func fiveKilobytes(c *libraryClient) error {
+	payload := strings.Repeat("0123456789", 500)
+	c.send(0, payload)
+	return c.expect([]string{payload})
+}
