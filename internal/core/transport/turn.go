@@ -45,7 +45,7 @@ type Turn struct {
 	raw  []byte // data read from a TLS connection, allocated by the first read
 	wire []byte // ciphertext to be sent
 
-	scratch []byte         // the plaintext of a record, or the frame headers of a write
+	scratch []byte         // the plaintext of a record, or the small frames of a write
 	head    [headSize]byte // the start of a message that is not contiguous in its queue
 
 	block   bool // writes may block

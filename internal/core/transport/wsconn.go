@@ -146,39 +146,50 @@ func (c *Conn) wsWrite(t *Turn, q *chunk, n int) (rest *chunk, done int, err err
 	return q, done, nil
 }
 
-// writeFrames sends as many frames as fit into one system call, and returns how many payload bytes were sent.
+// writeFrames sends as many frames as fit into one system call, and returns how many payload bytes were sent. It copies
+// headers and small pieces together, because the kernel is slow to gather many of them.
 func (c *Conn) writeFrames(t *Turn, start cursor) (int, error) {
 	w := c.x.ws
-	bufs := t.bufs[:0]
-	if len(w.pre) > 0 {
-		bufs = append(bufs, w.pre)
-	}
 	at := start
 	segment := c.x.segment
-	headers := t.scratch[:0]
+	bufs := t.bufs[:0]
+	copied := append(t.scratch[:0], w.pre...)
+	listed := 0 // copied[:listed] is in bufs
+	listCopied := func() {
+		if listed < len(copied) {
+			bufs = append(bufs, copied[listed:])
+			listed = len(copied)
+		}
+	}
 	payload := 0
-	for at.unread > 0 && payload < c.lis.maxWrite && len(bufs)+2 <= cap(bufs) {
+	referenced := 0
+	for at.unread > 0 && payload < c.lis.maxWrite && len(copied) < maxSegment && len(bufs)+2 <= cap(bufs) {
 		if segment.left == 0 {
 			segment.begin(t, at)
-			from := len(headers)
-			headers = ws.AppendHeader(headers, segment.left)
-			bufs = append(bufs, headers[from:])
+			copied = ws.AppendHeader(copied, segment.left)
 		}
 		p := at.read(min(segment.left, c.lis.maxWrite-payload))
-		bufs = append(bufs, p)
 		segment.left -= len(p)
 		payload += len(p)
+		if len(p) < refMin {
+			copied = append(copied, p...)
+			continue
+		}
+		listCopied()
+		bufs = append(bufs, p)
+		referenced += len(p)
 	}
-	t.scratch = headers
+	listCopied()
+	t.scratch = copied
 	written, err := c.lis.drv.write(t, c, bufs)
 	clear(bufs)
 	if err != nil {
 		return 0, err
 	}
 	t.out += uint64(written)
-	written -= w.dropPrefix(written)
-	if written < len(headers)+payload {
-		return c.advanceFrames(t, start, written), nil
+	prefix := w.dropPrefix(written)
+	if written < len(copied)+referenced {
+		return c.advanceFrames(t, start, written-prefix), nil
 	}
 	c.x.segment = segment
 	return payload, nil
