@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"log/slog"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -251,5 +253,22 @@ func TestDefaultInflight(t *testing.T) {
 				t.Errorf("got default_inflight %d among its limits, want %d", reported, x.reported)
 			}
 		})
+	}
+}
+
+func TestLossNamesTheDefaultWindow(t *testing.T) {
+	t.Parallel()
+	log := new(logs)
+	r := start(t, Options{Logger: slog.New(slog.NewTextHandler(log, nil)), DefaultInflight: 2, Queue: QueueOptions{MaxMessages: 3}})
+	r.client("slow").subscribe("t", 1)
+	for range 10 {
+		if err := r.Publish(t.Context(), Message{Topic: "t", QoS: 1}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	log.await(t, "limits.default_inflight")
+	notes := r.lossNotes()
+	if len(notes) != 1 || !strings.Contains(notes[0].Words().Usually, "limits.default_inflight allows 2 ") {
+		t.Errorf("got %+v, want one finding that names the setting", notes)
 	}
 }

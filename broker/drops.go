@@ -162,6 +162,9 @@ func (b *Broker) logDrop(s *session, m *packet.Publish, why DropReason, blame st
 	about = appendBlame(about, why, blame)
 	address, user := b.registry.peer(s)
 	about = append(about, "client", s.ClientID(), "user", user, "address", address)
+	if why == DropQueueFull && address != "" && s.marks.Load()&markDefaultWindow != 0 {
+		about = append(about, "hint", "limits.default_inflight limits the rate of this client")
+	}
 	b.log.Warn("message dropped, further drops are only counted", describeDrop(about, m, why)...)
 }
 
