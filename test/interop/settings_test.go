@@ -85,6 +85,12 @@ func TestSettingsWithCertificateFiles(t *testing.T) {
 	if got := add("lamp", "other").Settings; !strings.Contains(got, "mqtts://mqtt.example.test:") {
 		t.Errorf("with TLS: got %s, want the name in the certificate", got)
 	}
+	out := ctlOutput(t, b, "user", "add", "switch")
+	for _, want := range []string{"--cafile", "the CA that signed tls.cert", "wildcard certificate"} {
+		if !strings.Contains(out, want) {
+			t.Errorf("with a self-signed wildcard: got %s, want %q in it", out, want)
+		}
+	}
 	var plug device
 	err = json.Unmarshal([]byte(ctlOutput(t, b, "user", "add", "plug", "--plain")), &plug)
 	if err != nil || !strings.Contains(plug.Settings, "mqtt://"+plain) {

@@ -21,6 +21,8 @@ type Reach struct {
 	TLSPort, PlainPort int              // 0: there is no such listener
 	CA                 string           // in PEM, if the broker has an authority of its own
 	Key                crypto.PublicKey // of the certificate from that authority
+	PrivateCA          bool             // the certificate is a file from a CA that is not public
+	NeedsName          bool             // the certificate has a wildcard, and tls.names is empty
 	Problem            AddressProblem
 }
 
@@ -64,8 +66,8 @@ func (k Kind) Settings(l Login) Settings {
 	}
 	if l.Plain {
 		s.Notes = append(s.Notes, "This connection is not encrypted: others on the network can read the password.")
-	} else if !l.ownCA() && len(l.TLSHosts) == 0 {
-		s.Notes = append(s.Notes, "The broker's certificate is not valid for "+l.host()+". Put a name that it covers into tls.names.")
+	} else if !l.ownCA() {
+		s.Notes = append(s.Notes, l.certificateNotes()...)
 	}
 	if l.Problem.Text != "" {
 		s.Notes = append(s.Notes, l.Problem.Text+" "+l.Problem.Hint)
@@ -102,6 +104,24 @@ func (l *Login) address() string { return net.JoinHostPort(l.host(), strconv.Ito
 
 // ownCA reports whether the device needs the certificate of the broker's authority.
 func (l *Login) ownCA() bool { return !l.Plain && l.CA != "" }
+
+// needsCAFile reports whether the public CAs that a device knows do not suffice.
+func (l *Login) needsCAFile() bool { return l.ownCA() || (!l.Plain && l.PrivateCA) }
+
+// certificateNotes returns advice about a certificate from ACME or from files.
+func (l *Login) certificateNotes() (notes []string) {
+	switch {
+	case len(l.TLSHosts) == 0:
+		notes = append(notes, "The broker's certificate is not valid for "+l.host()+". Put a name that it covers into tls.names.")
+	case l.NeedsName:
+		notes = append(notes,
+			"The broker has a wildcard certificate. If "+l.host()+" is another machine, put the broker's name into tls.names.")
+	}
+	if l.PrivateCA {
+		notes = append(notes, "The device must trust the CA that signed tls.cert, or tls.cert itself if it is self-signed.")
+	}
+	return notes
+}
 
 const saveCA = "Save the CA certificate as myelin-ca.pem."
 
@@ -194,7 +214,7 @@ func shelly(l *Login) (text string, notes []string) {
 			notes = append(notes, fmt.Sprintf("Gen1 cuts its topics if the prefix is this long. For such a device, "+
 				"add a user whose name has at most %d characters.", maxShellyPrefix))
 		}
-	case l.ownCA():
+	case l.needsCAFile():
 		text += "TLS: with the user's certificate authority (user_ca.pem)\n"
 		notes = append(notes, saveCA+" Upload it in the device's TLS configuration.")
 	default:
@@ -212,7 +232,7 @@ func shelly(l *Login) (text string, notes []string) {
 func zigbee2mqtt(l *Login) (text string, notes []string) {
 	text = l.yamlFields(fmt.Sprintf("  server: %q\n", l.url()), "user")
 	notes = []string{"Put this into configuration.yaml."}
-	if l.ownCA() {
+	if l.needsCAFile() {
 		text += "  ca: /app/data/myelin-ca.pem\n"
 		notes = append(notes, saveCA+" Put the file beside configuration.yaml, and set ca to its path.")
 	}
@@ -227,7 +247,7 @@ func homeAssistant(l *Login) (text string, notes []string) {
 	if l.ClientID != "" {
 		text += "Client ID: " + l.ClientID + "\n"
 	}
-	if l.ownCA() {
+	if l.needsCAFile() {
 		text += "Broker certificate validation: Custom\n"
 		notes = append(notes, saveCA+" Upload it in the advanced options.")
 	} else if !l.Plain {
@@ -255,7 +275,7 @@ func (l *Login) commands(topic string) (text string, notes []string) {
 	if l.ClientID != "" {
 		flags += " -i " + shellWord(l.ClientID)
 	}
-	if l.ownCA() {
+	if l.needsCAFile() {
 		flags += " --cafile myelin-ca.pem"
 		notes = []string{saveCA}
 	}

@@ -81,12 +81,34 @@ func tlsHosts(c config.Config, i int, all []listenerCerts, bound []string) []str
 	if issued(c.Listeners[i]) {
 		return chooseHosts(c.ACME.Domains, c.TLS.Names, bound)
 	}
+	if files := certificateFiles(c, i, all); files != nil {
+		return chooseHosts(files.Hosts(c.TLS.Names), c.TLS.Names, bound)
+	}
+	return nil
+}
+
+// certificateFiles returns the certificates of listener i, or nil if they do not come from files.
+func certificateFiles(c config.Config, i int, all []listenerCerts) *certs.Set {
+	if i >= len(c.Listeners) || issued(c.Listeners[i]) {
+		return nil
+	}
 	for j := range all {
-		if s := &all[j]; s.url == c.Listeners[i].URL && s.set != nil {
-			return chooseHosts(s.set.Hosts(), c.TLS.Names, bound)
+		if all[j].url == c.Listeners[i].URL {
+			return all[j].set
 		}
 	}
 	return nil
+}
+
+// addCertificate adds what devices must know about the certificate of listener i, if that comes from ACME or files.
+func (d *daemon) addCertificate(r *accounts.Reach, c config.Config, i int, bound []string) {
+	all := d.currentCerts()
+	r.TLSHosts = tlsHosts(c, i, all, bound)
+	if files := certificateFiles(c, i, all); files != nil {
+		r.PrivateCA = files.HasPrivateCA()
+		isWildcard := func(host string) bool { return strings.HasPrefix(host, "*.") }
+		r.NeedsName = len(c.TLS.Names) == 0 && slices.ContainsFunc(files.Hosts(nil), isWildcard)
+	}
 }
 
 // chooseHosts returns hosts that a certificate is valid for, or nil if it knows none. It prefers those of tls.names,
@@ -140,7 +162,7 @@ func (d *daemon) reach() (r accounts.Reach) {
 			}
 			c := d.Current.Load()
 			if u.Scheme == "tls" {
-				r.TLSHosts = tlsHosts(*c, i, d.currentCerts(), bound)
+				d.addCertificate(&r, *c, i, bound)
 			}
 			if i < len(c.Listeners) && issued(c.Listeners[i]) {
 				d.addAuthority(&r, machine.addresses)
