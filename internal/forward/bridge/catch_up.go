@@ -12,8 +12,8 @@ import (
 )
 
 // Few brokers queue QoS 0 messages for an absent client, and many devices publish their retained state with QoS 0. A
-// bridge that resumes its session therefore asks for the retained messages again. A copy looks like a live message,
-// so the bridge skips an unchanged one only if it has QoS 0.
+// bridge that resumes its session therefore asks for the retained messages again. It skips a copy that equals the
+// local message, because that copy could repeat a command.
 //
 // On topics that also leave, the bridge asks when the far end has the local backlog. The copies then show the values
 // that both ends must agree on; see agreement.go.
@@ -179,7 +179,7 @@ func (c *catchUp) noteArrival(from *peer, m *packet.Publish) {
 // isNeedlessCatchUp reports whether to skip a copy that a catch-up has fetched. local is its topic in the local broker.
 func (l *Link) isNeedlessCatchUp(m *forward.Message, local string) bool {
 	isRemoval := len(m.Payload) == 0 // no copy is empty
-	return m.QoS == 0 && !isRemoval && (l.catchUp.topics[local].isLeaving || l.retainsPayload(local, m.Payload))
+	return l.retainsPayload(local, m.Payload) || (m.QoS == 0 && !isRemoval && l.catchUp.topics[local].isLeaving)
 }
 
 func (p *peer) hasSubIDs() bool {

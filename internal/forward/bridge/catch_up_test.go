@@ -105,9 +105,6 @@ func TestATwoWayCatchUpKeepsLocalChanges(t *testing.T) {
 		run(t, l)
 		wait.Until(t, "the new state", func() bool { return l.retainsPayload("state", []byte("new")) })
 		hub.publish("end/here", 1, "end")
-		if l.leaf != nil { // without marks, its own message with QoS 1 looks like a live one
-			here.expect("new")
-		}
 		here.expect("end")
 	})
 }
@@ -151,7 +148,7 @@ func TestACatchUpSkipsNoNewMessage(t *testing.T) {
 	edge, hub := twoSites(t)
 	l := edge.bridge(Settings{Both: rules("#")}, hub.url)
 	l.catchUp = catchUp{burst: newRetainedBurst([]string{"#"}, wait.Patience), topics: crossings{"answer": {isLeaving: true}}}
-	for name, payload := range map[string]string{"changed": "new", "removed": "", "same": "old", "answer": "new"} {
+	for name, payload := range map[string]string{"changed": "new", "removed": "", "answer": "new"} {
 		edge.retain(name, 1, "old")
 		m := &forward.Message{Message: packet.Message{Topic: name, QoS: 1, Retain: true, Payload: []byte(payload)}}
 		if (&flow{link: l.Link}).isNeedlessCopy(m, name, false) {
@@ -164,10 +161,11 @@ func TestACatchUpSkipsOnlyUnchangedCopies(t *testing.T) {
 	edge, hub := twoSites(t)
 	hub.retain("t/state", 0, "online")
 	hub.retain("t/reading", 0, "21")
+	hub.retain("t/gate", 1, "open")
 	hub.retain("t/button", 1, "pressed")
 	l := edge.bridge(Settings{In: rules("t/#")}, hub.url)
 	stop := run(t, l)
-	for _, name := range []string{"t/state", "t/reading", "t/button"} {
+	for _, name := range []string{"t/state", "t/reading", "t/gate", "t/button"} {
 		edge.retained(name)
 	}
 	wait.Until(t, "the acknowledgements", func() bool {
@@ -189,7 +187,7 @@ func TestACatchUpSkipsOnlyUnchangedCopies(t *testing.T) {
 			got = append(got, string(m.Payload))
 		}
 	}
-	// The copy of "released" passes, because it has QoS 1.
+	// The copy of "released" passes if the local broker has not yet acknowledged the original.
 	if want := []string{"pressed", "released"}; !slices.Equal(slices.Compact(got), want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
