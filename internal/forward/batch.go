@@ -46,6 +46,9 @@ type BatchOptions struct {
 	// Yields reports whether writing a message would send anything to the destination. It selects test messages from
 	// beyond the window, which Wants has not seen yet, and must have no side effects. If nil, every message qualifies.
 	Yields func(*Message) bool
+	// Target returns a hash of the address that a message goes to, or 0 if all messages go to the same. It must have no
+	// side effects, and may be nil.
+	Target func(*Message) uint64
 }
 
 // windowBytes limits the size of the messages that a worker has fetched but not acknowledged. The limit is scaled down
@@ -61,7 +64,8 @@ var ErrNoRoom = errors.New("the disk has no room for the messages")
 // The result of write decides what happens to the batch:
 //   - nil: the batch is acknowledged.
 //   - A Rejection: the batch is halved until the message at fault is found and set aside.
-//   - A Refusal, with LookAhead: later messages show whether a message is at fault; see blame.go.
+//   - A Refusal, with LookAhead: later messages show whether a message is at fault; see blame.go. If it is
+//     Transient, the batch is first retried for a while; see outage.go.
 //   - ErrNoRoom: the batch is dropped.
 //   - Any other error: the batch is retried indefinitely.
 func (q *Queue) Batches(ctx context.Context, o BatchOptions, write func(context.Context, Batch) error) error {
@@ -73,7 +77,7 @@ func (q *Queue) Batches(ctx context.Context, o BatchOptions, write func(context.
 	if o.LookAhead {
 		window = max(window, int(budget.OfProgram().Share(lookAhead)))
 	}
-	b := &batcher{Queue: q, BatchOptions: o, write: write, arrived: make(chan struct{}, 1)}
+	b := &batcher{Queue: q, BatchOptions: o, write: write, arrived: make(chan struct{}, 1), outages: outages{}}
 	b.blame.rehearses = o.Rehearse != nil
 	err := q.attach(ctx, func() (err error) {
 		b.reader, err = hidden.Get(q.Broker).ReadForward(ctx, q.id, uint16(window), bytes)
@@ -135,6 +139,7 @@ type batcher struct {
 	writeSize int // the most messages in the next write; halved to find a bad message, doubled after a success
 	backoff   backoff
 	blame     blame
+	outages   outages
 	ahead     map[Mark]bool // the messages beyond the window that are done; see peek.go
 	peeked    uint64        // counts the looks beyond the window, except for looks at the newest message
 }
@@ -334,8 +339,10 @@ func (b *batcher) run(from, limit int) []held {
 
 // attempt writes some messages once and handles the result, as described at Queue.Batches.
 func (b *batcher) attempt(ctx context.Context, some []held) error {
+	b.outages.expire(time.Now())
 	err := b.write(ctx, Batch{some})
-	switch refused := b.LookAhead && IsRefusal(err); {
+	b.outages.note(&some[0], err, time.Now())
+	switch refused := b.mayBlameMessage(&some[0], err); {
 	case err == nil:
 		b.Forwarded(len(some))
 		b.blame.accepted(some, time.Now())
@@ -354,6 +361,7 @@ func (b *batcher) attempt(ctx context.Context, some []held) error {
 		return err
 	case len(some) > 1 && (IsRejection(err) || (refused && b.blame.maySplit(b.batch, time.Now()))):
 		b.writeSize = len(some) / 2
+		some[0].outages = nil // the success of a part would not show that the error has passed
 		return nil
 	case IsRejection(err) && some[0].peeked:
 		return nil
@@ -375,11 +383,23 @@ func (b *batcher) attempt(ctx context.Context, some []held) error {
 	return ctx.Err()
 }
 
+// mayBlameMessage reports whether test messages should find out who is at fault for a failed write that begins with h.
+func (b *batcher) mayBlameMessage(h *held, err error) bool {
+	if IsRateLimit(err) && b.findTarget(h) == 0 { // no message has another target
+		return false
+	}
+	return b.LookAhead && IsRefusal(err) && !b.WaitsAfter(err)
+}
+
 // awaitDestination pauses after a failure that is no evidence against a single message.
 func (b *batcher) awaitDestination(ctx context.Context, failure error) {
 	b.Down(failure)
 	b.Retried()
-	b.rest(ctx, b.backoff.next(failure))
+	pause := b.backoff.next(failure)
+	if left := b.outages.waitLeft(failure, time.Now()); left > 0 {
+		pause = min(pause, left)
+	}
+	b.rest(ctx, pause)
 	b.blame.nextRound(time.Now())
 }
 

@@ -97,14 +97,15 @@ type blame struct {
 
 // doubt holds the evidence that a particular message, rather than the destination, is the cause of refused writes.
 type doubt struct {
-	refusals  int       // how often the message was refused when written alone
-	tried     uint64    // blame.attempts after the message's last attempt, or 0
-	successes uint64    // blame.successes at the first refusal, or at the last strike
-	repeats   int       // refusals that count towards the next strike; below refusalsPerStrike
-	strikes   int       // never decreases
-	refusedAt time.Time // the time of the first refusal
-	struckAt  time.Time // the time of the first strike
-	notBefore time.Time // when the Retry-After of the last refusal ends; zero if there was none
+	refusals    int       // how often the message was refused when written alone
+	tried       uint64    // blame.attempts after the message's last attempt, or 0
+	successes   uint64    // blame.successes at the first refusal, or at the last strike
+	repeats     int       // refusals that count towards the next strike; below refusalsPerStrike
+	strikes     int       // never decreases
+	refusedAt   time.Time // the time of the first refusal
+	struckAt    time.Time // the time of the first strike
+	notBefore   time.Time // when the Retry-After of the last refusal ends; zero if there was none
+	rateLimited bool      // the last refusal was a rate limit
 }
 
 // overdue reports whether the first strike is at least giveUpAfter old.
@@ -229,9 +230,12 @@ func (b *blame) testMessage(batch []held, now time.Time) int {
 	best := -1
 	failed := map[string]bool{}
 	secondHalf := b.round.failedTests >= maxFailedTests/2
+	limited := b.limitedTargets(batch, now)
 	for i := range batch {
 		h := &batch[i]
 		switch {
+		case limited[h.target] != nil && limited[h.target] != h:
+			continue
 		case h.tried == 0 && (b.round.flowing || !failed[h.Topic]):
 			return i
 		case h.tried > 0:
@@ -245,6 +249,22 @@ func (b *blame) testMessage(batch []held, now time.Time) int {
 		}
 	}
 	return best
+}
+
+// limitedTargets returns the targets that have answered with a rate limit, each with the first message that it has
+// refused so. Other messages for these targets are no test messages: one would get through by chance when the limit
+// resets. Once other targets are known to work, all are tried, so that an exhausted target cannot fill the window.
+func (b *blame) limitedTargets(batch []held, now time.Time) map[uint64]*held {
+	if b.selective(batch, now) {
+		return nil
+	}
+	limited := map[uint64]*held{}
+	for i := range batch {
+		if h := &batch[i]; h.rateLimited && limited[h.target] == nil {
+			limited[h.target] = h
+		}
+	}
+	return limited
 }
 
 // allowedFailedTests returns how many test messages may fail in this round. The limit is 0 in the first round, because
@@ -395,6 +415,7 @@ func (b *blame) refused(batch []held, h *held, err error, now time.Time) bool {
 	b.round.failure = err
 	h.tried = b.attempts
 	h.refusals++
+	h.rateLimited = IsRateLimit(err)
 	if h.refusals == 1 {
 		h.successes = b.successes
 		h.refusedAt = now

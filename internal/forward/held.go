@@ -17,6 +17,8 @@ type held struct {
 	expires   bool
 	peeked    bool // it is beyond the window; see peek.go
 	done      bool
+	outages   []string // the codes of the Transient errors of writes that began with it
+	target    uint64   // see BatchOptions.Target; 0 until an inquiry needs it
 	doubt
 }
 

@@ -2,6 +2,7 @@ package forward
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
@@ -14,6 +15,11 @@ import (
 func (b *batcher) inquire(ctx context.Context) error {
 	if err := b.takeAll(ctx); err != nil {
 		return err
+	}
+	if slices.ContainsFunc(b.batch, func(h held) bool { return h.rateLimited }) {
+		for i := range b.batch {
+			b.findTarget(&b.batch[i])
+		}
 	}
 	switch next, i := b.blame.next(b.batch, time.Now()); next {
 	case takePause:
@@ -30,6 +36,14 @@ func (b *batcher) inquire(ctx context.Context) error {
 		b.rehearse(ctx, b.blame.knownGood)
 	}
 	return ctx.Err()
+}
+
+// findTarget sets h.target and returns it.
+func (b *batcher) findTarget(h *held) uint64 {
+	if h.target == 0 && b.Target != nil {
+		h.target = b.Target(new(h.message()))
+	}
+	return h.target
 }
 
 // takeAll adds the whole inbox to the batch.

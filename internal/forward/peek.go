@@ -39,6 +39,9 @@ func (b *batcher) peek(ctx context.Context) error {
 	if b.ahead[m.Mark] || b.Outdated(&m, h.arrived) != "" || (b.Yields != nil && !b.Yields(&m)) {
 		return nil
 	}
+	if b.blame.limitedTargets(b.batch, h.arrived)[b.findTarget(h)] != nil {
+		return nil
+	}
 	if err := b.awaitCommit(ctx, some); err != nil {
 		return err
 	}

@@ -104,18 +104,24 @@ func TestARowThatOnlyACommitRefusesIsSetAside(t *testing.T) {
 	db.expectOnce(m)
 }
 
-// TestAFullDatabaseSetsNothingAside imitates a full disk on which only some rows fit into the existing pages.
-func TestAFullDatabaseSetsNothingAside(t *testing.T) {
+// TestServerTroubleSetsNothingAside imitates errors that hit only some rows: a full disk on which the others fit into
+// the existing pages, a lock, a deadlock and a statement timeout.
+func TestServerTroubleSetsNothingAside(t *testing.T) {
 	t.Parallel()
-	db := startPostgres(t)
-	b := newSinkBroker(t, noWeb+"sinks:\n"+db.readings())
-	db.sql(`CREATE FUNCTION fail() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE disk_full; END $$;
-		CREATE TRIGGER fail BEFORE INSERT ON readings FOR EACH ROW WHEN (NEW.n = 1) EXECUTE FUNCTION fail()`)
-	b.start()
-	m := connectMeter(t, b)
-	m.count(8)
-	b.awaitRetries(4)
-	db.sql("DROP TRIGGER fail ON readings")
-	b.awaitEmpty(0)
-	db.expectOnce(m)
+	for _, condition := range []string{"disk_full", "lock_not_available", "deadlock_detected", "query_canceled"} {
+		t.Run(condition, func(t *testing.T) {
+			t.Parallel()
+			db := startPostgres(t)
+			b := newSinkBroker(t, noWeb+"sinks:\n"+db.readings())
+			db.sql(`CREATE FUNCTION fail() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE ` + condition + `; END $$;
+				CREATE TRIGGER fail BEFORE INSERT ON readings FOR EACH ROW WHEN (NEW.n = 1) EXECUTE FUNCTION fail()`)
+			b.start()
+			m := connectMeter(t, b)
+			m.count(8)
+			b.awaitRetries(4)
+			db.sql("DROP TRIGGER fail ON readings")
+			b.awaitEmpty(0)
+			db.expectOnce(m)
+		})
+	}
 }

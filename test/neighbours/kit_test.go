@@ -116,14 +116,19 @@ func (w *world) expectRefusals(most int) {
 
 // serveHTTP starts a web server that records the requests, and returns its URL.
 func (w *world) serveHTTP(answer func() string) string {
-	pipes := simulated.Listen()
-	w.Server = pipes.Dial
-	server := &http.Server{Handler: w.Limited(func(out http.ResponseWriter, r *http.Request) {
+	return w.serveHandler(w.Limited(func(out http.ResponseWriter, r *http.Request) {
 		if body, err := io.ReadAll(r.Body); err == nil {
 			w.record(body)
 			io.WriteString(out, answer())
 		}
-	})}
+	}))
+}
+
+// serveHandler starts a web server behind the front, and returns its URL.
+func (w *world) serveHandler(handler http.HandlerFunc) string {
+	pipes := simulated.Listen()
+	w.Server = pipes.Dial
+	server := &http.Server{Handler: handler}
 	go server.Serve(pipes)
 	w.t.Cleanup(func() { server.Close() })
 	address := fmt.Sprintf("server%d.test:80", lastHost.Add(1))

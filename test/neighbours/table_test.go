@@ -124,13 +124,19 @@ func keySet(w *world) {
 
 func sinkWith(keys string) func(*world) {
 	return func(w *world) {
-		text := "- {name: s, topics: [t/#], " + strings.Replace(keys, "URL", `"`+w.serveHTTP(noText)+`"`, 1) + "}"
-		root, faults := yamlfile.Parse("myelin.yaml", []byte(text), 1)
-		must(w.t, faults.Err())
-		sinks, faults := sink.Read("myelin.yaml", root)
-		must(w.t, faults.Err())
-		w.forward(w.newBroker(broker.Options{}), sink.Specs(sinks, nil, new(sink.Values))[0])
+		spec := w.sinkSpec(keys, w.serveHTTP(noText))
+		w.forward(w.newBroker(broker.Options{}), spec)
 	}
+}
+
+// sinkSpec returns a sink for t/#. In its keys, URL stands for the server.
+func (w *world) sinkSpec(keys, url string) forward.Spec {
+	text := "- {name: s, topics: [t/#], " + strings.Replace(keys, "URL", url, 1) + "}"
+	root, faults := yamlfile.Parse("myelin.yaml", []byte(text), 1)
+	must(w.t, faults.Err())
+	sinks, faults := sink.Read("myelin.yaml", root)
+	must(w.t, faults.Err())
+	return sink.Specs(sinks, nil, new(sink.Values))[0]
 }
 
 func bridgeWith(version string) func(*world) {

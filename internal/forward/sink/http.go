@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"hash/fnv"
 	"maps"
 	"math/big"
 	"net/http"
@@ -194,13 +195,14 @@ func (w *webhook) write(ctx context.Context, q *forward.Queue, all []*record) er
 	if whole {
 		err = w.request(ctx, q, all)
 	}
-	if !whole || (p.refusals == 1 && mayContinueAfter(ctx, err)) {
+	if !whole || (p.refusals == 1 && mayContinueAfter(ctx, q, err)) {
 		err = w.requestEach(ctx, q, all, p)
 	}
 	if err == nil || forward.IsRejection(err) {
 		return err
 	}
-	if forward.IsRefusal(err) {
+	limitsAll := forward.IsRateLimit(err) && len(w.to.values) == 0
+	if forward.IsRefusal(err) && !q.WaitsAfter(err) && !limitsAll {
 		p.refusals++
 	}
 	if len(w.unfinished) >= maxUnfinished {
@@ -215,9 +217,10 @@ func (w *webhook) write(ctx context.Context, q *forward.Queue, all []*record) er
 // records, so that the acceptable records are delivered before the message is set aside.
 func (w *webhook) requestEach(ctx context.Context, q *forward.Queue, all []*record, p *progress) error {
 	var refusal, rejection error
+	limited := map[uint64]bool{} // the targets that have answered with a rate limit
 	for n := range all {
 		i := (p.next + n) % len(all)
-		if p.posted.Bit(i) == 1 {
+		if p.posted.Bit(i) == 1 || (len(limited) > 0 && limited[w.target(all[i:i+1])]) {
 			continue
 		}
 		switch err := w.request(ctx, q, all[i:i+1]); {
@@ -225,8 +228,9 @@ func (w *webhook) requestEach(ctx context.Context, q *forward.Queue, all []*reco
 			p.posted.SetBit(&p.posted, i, 1)
 		case forward.IsRejection(err):
 			rejection = cmp.Or(rejection, err)
-		case p.refusals > 0 && mayContinueAfter(ctx, err):
+		case p.refusals > 0 && mayContinueAfter(ctx, q, err):
 			refusal = cmp.Or(refusal, err)
+			limited[w.target(all[i:i+1])] = forward.IsRateLimit(err)
 		default:
 			if ctx.Err() != nil { // the server may keep silent about this one each time
 				p.next = i + 1
@@ -239,8 +243,23 @@ func (w *webhook) requestEach(ctx context.Context, q *forward.Queue, all []*reco
 
 // mayContinueAfter reports whether err is a refusal that may concern only this request, so that the next request can
 // follow at once.
-func mayContinueAfter(ctx context.Context, err error) bool {
-	return forward.IsRefusal(err) && retry.Requested(err) == 0 && ctx.Err() == nil
+func mayContinueAfter(ctx context.Context, q *forward.Queue, err error) bool {
+	return forward.IsRefusal(err) && !q.WaitsAfter(err) && retry.Requested(err) == 0 && ctx.Err() == nil
+}
+
+// target returns a hash of the URLs of the records, or 0 if the URL has no placeholder.
+func (w *webhook) target(all []*record) uint64 {
+	if len(w.to.values) == 0 {
+		return 0
+	}
+	urls := map[string]bool{}
+	for _, r := range all {
+		to, _ := w.to.of(r) // the write reports the error
+		urls[to] = true
+	}
+	hash := fnv.New64a()
+	fmt.Fprint(hash, slices.Sorted(maps.Keys(urls)))
+	return hash.Sum64()
 }
 
 func (w *webhook) request(ctx context.Context, q *forward.Queue, all []*record) error {

@@ -424,7 +424,9 @@ func (p *postgres) explain(err error) error {
 	if strings.Contains(err.Error(), "server refused TLS") { // it has no type
 		hint = "switch TLS on in PostgreSQL; or add ?sslmode=disable to url, which sends everything unencrypted"
 	}
+	class := ""
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
+		class = phrase.Cut(e.Code, 2)
 		hint = map[string]string{
 			"28P01": "check the user in url, and password",
 			"28000": "the user must exist, and pg_hba.conf must admit it from this machine",
@@ -444,10 +446,19 @@ func (p *postgres) explain(err error) error {
 	}
 	text := strings.Join(strings.Fields(newSecrets(p.config.Password).hide(err.Error())), " ")
 	explained := fault.New(strings.TrimSuffix(text, ";"), hint)
-	if forward.IsRefusal(err) {
-		return forward.Refusal(explained)
+	switch {
+	case !forward.IsRefusal(err):
+		return explained
+	case isTransientClass(class):
+		return forward.Transient(explained, class)
 	}
-	return explained
+	return forward.Refusal(explained)
+}
+
+// isTransientClass reports whether a class of SQLSTATE is not about the rows: no answer, a connection exception, a
+// rollback, insufficient resources, a lock, an operator's intervention or a system error.
+func isTransientClass(class string) bool {
+	return slices.Contains([]string{"", "08", "40", "53", "55", "57", "58"}, class)
 }
 
 const unixTimeHint = "PostgreSQL reads no Unix time: give that expression to the sink's setting `time`, and fill the column with time"

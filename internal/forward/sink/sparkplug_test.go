@@ -96,6 +96,7 @@ func TestSparkplugAliasesOutlastARestart(t *testing.T) {
 		if !away.Load() {
 			return false
 		}
+		w.Header().Set("Retry-After", "1") // the sink then looks at later messages at once
 		w.WriteHeader(http.StatusServiceUnavailable)
 		return true
 	})

@@ -13,9 +13,9 @@ import (
 	"net/url"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
-	"time"
 
 	"golang.org/x/net/http/httpguts"
 
@@ -108,7 +108,7 @@ func (p *webClient) post(ctx context.Context, to, contentType, key string, body 
 	case err != nil:
 		err = fault.New("post to "+a.Host+": "+p.secrets.hide(err.Error()), networkHint(err))
 		if connected.Load() {
-			err = forward.Refusal(err)
+			err = forward.Transient(err, "")
 		}
 		return nil, err
 	case a.OK():
@@ -119,15 +119,24 @@ func (p *webClient) post(ctx context.Context, to, contentType, key string, body 
 	hint := p.hints[a.Code]
 	if needsTLS(a) {
 		hint = useTLS
+	} else if a.Code == http.StatusTooManyRequests {
+		hint = "the server limits the rate of requests; the sink waits, and tries again"
 	}
 	text = strings.TrimSuffix(text, ": ")
-	if a.Code == http.StatusTooManyRequests && a.RetryAfter == 0 {
-		return nil, fault.New(text, "the server limits the rate of requests; the sink waits, and tries again")
-	}
-	if a.Code == http.StatusServiceUnavailable { // nginx limits the rate so, but some proxies also report a crash so
-		a.RetryAfter = cmp.Or(a.RetryAfter, time.Second)
+	if a.RetryAfter == 0 && !isAboutMessage(a.Code) {
+		return nil, forward.Transient(fault.New(text, hint), strconv.Itoa(a.Code))
 	}
 	return nil, forward.Refusal(retry.After(fault.New(text, hint), a.RetryAfter))
+}
+
+// isAboutMessage reports whether servers use an HTTP status to object to the body or the URL of one request.
+func isAboutMessage(status int) bool {
+	switch status {
+	case http.StatusBadRequest, http.StatusNotFound, http.StatusConflict, http.StatusGone,
+		http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusUnprocessableEntity:
+		return true
+	}
+	return false
 }
 
 // plainToTLS matches the answers of Go and nginx to a request without TLS.

@@ -25,6 +25,7 @@ type worker struct {
 	place  secret.Place
 	writer writer // nil while it is closed
 	opened time.Time
+	hook   *webhook // the last writer, if it is a webhook; it knows the URL, which may come from a secret
 }
 
 // work delivers the queue's messages to the destination until ctx ends or the session is lost. It implements
@@ -47,6 +48,7 @@ func (s *sink) work(ctx context.Context, q *forward.Queue, place secret.Place) e
 		all, err := s.records(m)
 		return !s.excepts(m) && err == nil && slices.ContainsFunc(all, s.hasValue)
 	}
+	o.Target = w.target
 	if s.each != nil {
 		o.Bytes = listBytes
 	}
@@ -71,6 +73,15 @@ func (s *sink) work(ctx context.Context, q *forward.Queue, place secret.Place) e
 	}
 	q.Log.Warn("forward takes a mark of its own", "why", err)
 	return q.RenewIncarnation(ctx) // the queue then starts the worker again
+}
+
+// target implements forward.BatchOptions.Target.
+func (w *worker) target(m *forward.Message) uint64 {
+	if w.hook == nil {
+		return 0
+	}
+	all, _ := w.records(m) // the write reports the error
+	return w.hook.target(all)
 }
 
 // write passes records to the writer, and reports hidden fields and devices whose clock is not set.
@@ -108,6 +119,7 @@ func (w *worker) use(ctx context.Context, messages []forward.Message, f func(con
 			return err
 		}
 		w.writer = opened
+		w.hook, _ = opened.(*webhook)
 		w.opened = time.Now()
 	}
 	ctx, cancel := uplink.WithTimeout(ctx, writeTime)
