@@ -24,12 +24,13 @@ type Delegation struct {
 	answers map[digest]heldAnswer
 	waiting []func() // not empty while a question is open
 	last    lastPublish
+	outage  outage
 }
 
 // Service decides the topics of one client.
 type Service interface {
 	// Ask returns at once, and calls done exactly once, from any goroutine. If the connection has a last answer to
-	// q, the question does not wait for a service that is known to be away.
+	// q, the question is sent even while those of other connections keep failing.
 	Ask(c *broker.Client, q Question, hasLastAnswer bool, done func(Answer))
 	// Name returns a text such as "the service at http://api/topic".
 	Name() string
@@ -46,22 +47,10 @@ type Question struct {
 type Answer struct {
 	Decision broker.Decision // Allow, Deny or Unavailable
 	// Bare marks a denial by an HTTP status alone. The service may have refused the broker, and not the client.
-	Bare bool
-	// Away marks a failure that says nothing about the question. AwayFor is how long such failures have lasted.
-	Away    bool
-	AwayFor time.Duration
+	Bare    bool
+	Failure Failure       // why the Decision is Unavailable; 0 if no last answer may replace this one
 	Rule    string        // for the log
-	Keep    time.Duration // how long the answer may be used again; 0: not even while the service is away
-}
-
-// heldAnswer is the last answer to a question. Its times are results of uptime.
-type heldAnswer struct {
-	Answer
-	at, until time.Duration
-	unread    bool // the broker has not fetched it yet
-	// lastUse is when the answer stops replacing that of a service that is away. It is valid if isProlonged is set.
-	lastUse     time.Duration
-	isProlonged bool
+	Keep    time.Duration // how long the answer may be used again; 0: not even after a failure
 }
 
 // lastPublish is the last message that the service allowed. A repetition needs neither the rules nor a digest.
@@ -76,10 +65,6 @@ const (
 	maxAnswers = 256 // of a connection
 	// keepUnread is how long an answer that may not be cached waits for the broker to fetch it.
 	keepUnread = 10 * time.Second
-	// MaxOutage is how long a connection keeps its last answers while the service is away.
-	MaxOutage = time.Hour
-	// prolongBy is how long a connection then uses a last answer before it checks on the service.
-	prolongBy = 500 * time.Millisecond
 )
 
 // digest stands for a Question, whose topic can have 64 KiB.
@@ -172,10 +157,18 @@ func (g *Delegation) fetch(q Question, epoch uint32, steady bool) (_ Answer, kno
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	held, ok := g.answers[key]
-	if !ok || held.expired(uptime()) {
+	if !ok {
 		return Answer{}, false
 	}
-	if held.unread {
+	now := uptime()
+	isExpired := held.expired(now)
+	if isExpired {
+		held.prolong(g.outage, now)
+	}
+	if held.expired(now) {
+		return Answer{}, false
+	}
+	if held.unread || isExpired {
 		held.unread = false
 		g.answers[key] = held
 	}
@@ -183,33 +176,6 @@ func (g *Delegation) fetch(q Question, epoch uint32, steady bool) (_ Answer, kno
 		g.last = lastPublish{q, epoch, held.until, held.Rule}
 	}
 	return held.Answer, true
-}
-
-func (h *heldAnswer) expired(now time.Duration) bool {
-	return now >= h.until && (!h.unread || now-h.at >= keepUnread)
-}
-
-// mayProlong reports whether the answer may replace that of a service that is away.
-func (h *heldAnswer) mayProlong(now time.Duration) bool {
-	return h.Keep > 0 && (!h.isProlonged || now < h.lastUse)
-}
-
-// update takes the result of a new question. h is zero if the question has no earlier answer.
-func (h *heldAnswer) update(a Answer, now time.Duration) {
-	if a.Away && !h.isProlonged {
-		h.isProlonged = true
-		h.lastUse = now - a.AwayFor + MaxOutage
-	}
-	switch {
-	case a.Away && h.mayProlong(now):
-		h.until = min(now+prolongBy, h.lastUse)
-	case a.Bare && h.Decision == broker.Allow: // a denial would acknowledge and drop the messages of MQTT 3.1.1
-		*h = heldAnswer{Answer: Answer{Decision: broker.Unavailable, Rule: a.Rule + "; is the broker's secret still valid?"}, until: now}
-	default:
-		*h = heldAnswer{Answer: a, until: now + a.Keep}
-	}
-	h.at = now
-	h.unread = true
 }
 
 // ask sends q to the service, unless a question is open. It calls done when the open question has its answer.
@@ -237,7 +203,9 @@ func (g *Delegation) settle(key digest, a Answer) {
 	if !known {
 		g.makeRoom()
 	}
-	held.update(a, uptime())
+	now := uptime()
+	g.outage.record(a.Failure, now)
+	held.update(a, g.outage, now)
 	g.answers[key] = held
 	waiting := g.waiting
 	g.waiting = nil

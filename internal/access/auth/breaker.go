@@ -6,8 +6,6 @@ import (
 	"log/slog"
 	"sync"
 	"time"
-
-	"github.com/myelin-mqtt/myelin/internal/base/clock"
 )
 
 const (
@@ -21,7 +19,6 @@ type breaker struct {
 	mu      sync.Mutex
 	failed  int
 	cause   error         // of the last failure
-	began   clock.Mark    // of the first failure
 	turns   *time.Ticker  // during a pause, each tick goes to the request that has waited longest
 	resumed chan struct{} // closed at the end of a pause; nil without a pause
 }
@@ -61,24 +58,11 @@ func (b *breaker) record(isAway bool, err error, log *slog.Logger) {
 	}
 	b.cause = err
 	b.failed++
-	switch b.failed {
-	case 1:
-		b.began = clock.NewMark()
-	case breakerFailures:
+	if b.failed == breakerFailures {
 		b.resumed = make(chan struct{})
 		b.turns = time.NewTicker(breakerPause)
 		log.Error("authentication service keeps failing, and gets one request a second", "err", err)
 	}
-}
-
-// outage reports whether the last request has found the service away, and for how long the service has been away.
-func (b *breaker) outage() (lasted time.Duration, isAway bool) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.failed == 0 {
-		return 0, false
-	}
-	return b.began.Since(), true
 }
 
 // whyPaused returns nil unless requests are paused.

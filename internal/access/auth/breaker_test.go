@@ -13,7 +13,7 @@ func TestPausedRequestsPassInTheOrderOfTheirArrival(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var b breaker
 		for range breakerFailures {
-			b.record(true, errAway, slog.New(slog.DiscardHandler))
+			b.record(true, errBusy, slog.New(slog.DiscardHandler))
 		}
 		began := time.Now()
 		var requests sync.WaitGroup

@@ -42,7 +42,6 @@ func (d *methodSet) topicService() *service {
 type emqxClient struct {
 	auth       *Authenticator
 	commonName string // of its verified certificate
-	standing   standing
 }
 
 // checkEMQX asks about a login. The answer is never cached: some services note at the login what their answers about
@@ -55,7 +54,7 @@ func (s *service) checkEMQX(r *request, done func(answer)) {
 	values := client.values(r.Client)
 	values["${password}"] = string(r.Password)
 	header := *s.header.Load()
-	s.logins.post(header, s.o.Body.encode(header, values), func(text []byte, err error) {
+	s.logins.post(header, s.o.Body.encode(header, values), false, func(text []byte, err error) {
 		got, err := parseEMQX(text, err)
 		a, err := readEMQXLogin(got, err, time.Now())
 		if err != nil {
@@ -135,28 +134,17 @@ func (x *emqxClient) Ask(c *broker.Client, q acl.Question, hasLastAnswer bool, d
 		values["${access}"] = "2"
 	}
 	header := *s.header.Load()
-	request := topicRequest{x, s.o.TopicBody.encode(header, values)}
-	if hasLastAnswer && s.isAwayFor(x) {
-		s.retryLater(request)
-		done(s.readTopic(nil, errAway))
-		return
-	}
-	s.topics.post(header, request.body, func(text []byte, err error) {
-		if isOutage(err) {
-			x.standing.fail()
-			s.retryLater(request)
-		}
+	s.topics.post(header, s.o.TopicBody.encode(header, values), hasLastAnswer, func(text []byte, err error) {
 		done(s.readTopic(text, err))
 	})
 }
 
 // readTopic returns the decision in the result of a request.
 func (s *service) readTopic(text []byte, err error) acl.Answer {
-	isAway := isOutage(err)
+	kind := classifyFailure(err)
 	got, err := parseEMQX(text, err)
 	if err != nil {
-		lasted, _ := s.topics.breaker.outage()
-		return acl.Answer{Decision: broker.Unavailable, Rule: s.topics.name + " failed: " + err.Error(), Away: isAway, AwayFor: lasted}
+		return acl.Answer{Decision: broker.Unavailable, Rule: s.topics.name + " failed: " + err.Error(), Failure: kind}
 	}
 	rule := unique.Make(s.topics.name + " (" + got.String() + ")").Value() // cached answers share the text
 	a := acl.Answer{Decision: broker.Deny, Bare: got.result == "", Rule: rule, Keep: s.o.Cache}

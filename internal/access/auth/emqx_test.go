@@ -218,7 +218,7 @@ func TestAnswersAboutTopicsAreCached(t *testing.T) {
 		if n := testing.AllocsPerRun(10, func() { rules.Access(&q, nil) }); n > 0 || !q.Once {
 			t.Errorf("got %v allocations and %+v, want none and Once", n, q)
 		}
-		time.Sleep(time.Minute)
+		time.Sleep(6 * time.Minute)
 		f("a", broker.Unavailable, 1)
 		status = 204
 		f("a", broker.Allow, 1)

@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/access/acl"
 	"github.com/myelin-mqtt/myelin/internal/base/poster"
 )
 
@@ -44,14 +45,15 @@ func (auth *Authenticator) newEndpoint(to string, o ServiceOptions, isAway func(
 	return e
 }
 
-// post sends a request in the background, and calls done once with the result of httpRequests.do.
-func (e *endpoint) post(header map[string]string, body []byte, done func(text []byte, err error)) {
-	if !e.web.run(func() { done(e.send(header, body)) }) {
+// post sends a request in the background, and calls done once with the result of httpRequests.do. An urgent request
+// does not wait for the breaker.
+func (e *endpoint) post(header map[string]string, body []byte, isUrgent bool, done func(text []byte, err error)) {
+	if !e.web.run(func() { done(e.send(header, body, isUrgent)) }) {
 		done(nil, errStopping)
 	}
 }
 
-func (e *endpoint) send(header map[string]string, body []byte) ([]byte, error) {
+func (e *endpoint) send(header map[string]string, body []byte, isUrgent bool) ([]byte, error) {
 	waiting, cancel := context.WithTimeout(e.web.ctx, e.timeout)
 	defer cancel()
 	select {
@@ -60,8 +62,11 @@ func (e *endpoint) send(header map[string]string, body []byte) ([]byte, error) {
 	case <-waiting.Done():
 		return nil, e.whyNotSent()
 	}
-	if !e.breaker.awaitTurn(waiting) {
-		return nil, e.whyNotSent()
+	if !isUrgent {
+		hasTurn := e.breaker.awaitTurn(waiting)
+		if !hasTurn {
+			return nil, e.whyNotSent()
+		}
 	}
 	r := poster.Request{URL: e.url, ContentType: "application/json", Header: header, Body: body, MaxAnswer: maxDecision}
 	text, err := e.web.do(r, e.timeout)
@@ -93,4 +98,16 @@ func isDown(err error) bool {
 func isOutage(err error) bool {
 	status, _ := errors.AsType[statusError](err)
 	return isDown(err) || status.code == http.StatusTooManyRequests
+}
+
+// classifyFailure returns the kind of a failed question about a topic, or 0 if no last answer may replace it.
+func classifyFailure(err error) acl.Failure {
+	status, _ := errors.AsType[statusError](err)
+	switch {
+	case isOutage(err):
+		return acl.ServiceDown
+	case status.code >= http.StatusInternalServerError:
+		return acl.ServiceError
+	}
+	return 0
 }

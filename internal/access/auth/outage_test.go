@@ -20,7 +20,7 @@ type outage struct {
 	t                *testing.T
 	client           *broker.Client
 	rules            *acl.Authorizer
-	status, requests atomic.Int32 // the status 504 takes two seconds
+	status, requests atomic.Int32 // the status 504 takes two seconds, and 200 denies
 }
 
 func withOutage(t *testing.T, cache time.Duration, test func(*testing.T, *outage)) {
@@ -37,6 +37,9 @@ func withOutage(t *testing.T, cache time.Duration, test func(*testing.T, *outage
 			status := int(x.status.Load())
 			if status == 504 {
 				time.Sleep(2 * time.Second)
+			}
+			if status == 200 {
+				return status, `{"result": "deny"}`
 			}
 			return status, ""
 		})
@@ -62,12 +65,12 @@ func TestLastAnswersOutlastAnHourOfOutage(t *testing.T) {
 			x.expect("often", broker.Allow)
 			x.expect("new", broker.Unavailable)
 			began := time.Now()
-			for range 59 {
-				time.Sleep(time.Minute)
+			for time.Since(began) < 59*time.Minute {
+				time.Sleep(10 * time.Second)
 				x.expect("often", broker.Allow)
 			}
-			if waited := time.Since(began) - 59*time.Minute; waited > 0 || x.requests.Load() > 3600 {
-				t.Errorf("the client has waited %v, with %d requests; want no wait, and a request a second", waited, x.requests.Load())
+			if n := x.requests.Load(); n < 55 || n > 65 {
+				t.Errorf("got %d requests in an hour, want one a minute", n)
 			}
 			time.Sleep(time.Minute)
 			x.expect("often", broker.Unavailable)
@@ -92,7 +95,7 @@ func TestTheServiceDecidesAgainSoonAfterItsReturn(t *testing.T) {
 		if late := time.Since(deadline); late > 0 {
 			t.Errorf("the first login is %v late", late)
 		}
-		time.Sleep(time.Until(deadline))
+		time.Sleep(time.Minute)
 		x.expect("a", broker.Allow)
 	})
 }
@@ -132,17 +135,49 @@ func TestAFullCacheStillHelps(t *testing.T) {
 func TestALimitForOneClientProlongsNoOtherRights(t *testing.T) {
 	withOutage(t, time.Minute, func(t *testing.T, x *outage) {
 		chatty := admit(t, x.Authenticator, "bob")
-		x.status.Store(403)
-		x.expect("a", broker.Deny)
-		x.status.Store(204)
+		x.expect("door", broker.Allow)
+		x.status.Store(200)
 		time.Sleep(time.Minute)
-		for end := time.Now().Add(5 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
-			access(x.rules, broker.AccessRequest{Client: chatty, Topic: "limited"})
-			access(x.rules, broker.AccessRequest{Client: x.client, Topic: "a"})
+		for range breakerFailures {
 			access(x.rules, broker.AccessRequest{Client: chatty, Topic: "limited"})
 		}
-		time.Sleep(5 * time.Second)
+		began := time.Now()
+		x.expect("door", broker.Deny)
+		if waited := time.Since(began); waited > 0 {
+			t.Errorf("the question has waited %v for the breaker, want no wait", waited)
+		}
+	})
+}
+
+func TestLastAnswersOutlastFiveMinutesOfServerErrors(t *testing.T) {
+	withOutage(t, time.Minute, func(_ *testing.T, x *outage) {
+		x.expect("old", broker.Allow)
+		time.Sleep(time.Hour)
 		x.expect("a", broker.Allow)
+		x.status.Store(500)
+		for range 5 {
+			time.Sleep(time.Minute)
+			x.expect("a", broker.Allow)
+		}
+		x.expect("old", broker.Unavailable)
+		time.Sleep(time.Minute)
+		x.expect("a", broker.Unavailable)
+	})
+}
+
+func TestOneFailureCoversAllTopicsOfAGateway(t *testing.T) {
+	withOutage(t, time.Minute, func(t *testing.T, x *outage) {
+		for _, status := range []int32{204, 504} {
+			time.Sleep(time.Minute)
+			x.status.Store(status)
+			x.requests.Store(0)
+			for i := range 100 {
+				x.expect(fmt.Sprint(i), broker.Allow)
+			}
+		}
+		if n := x.requests.Load(); n != 1 {
+			t.Errorf("got %d requests to the hung service, want 1", n)
+		}
 	})
 }
 

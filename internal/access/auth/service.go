@@ -62,8 +62,6 @@ type service struct {
 	files  follow.Files // with the secrets in header
 	header atomic.Pointer[map[string]string]
 	cache  *cache[answer]
-
-	retries retries
 }
 
 // serviceRequest is the body of a request. docs/tasks/authentication.md describes it.
@@ -169,7 +167,7 @@ func (s *service) check(r *request, done func(answer)) {
 		done(a)
 		return
 	}
-	s.logins.post(*s.header.Load(), body, func(text []byte, err error) {
+	s.logins.post(*s.header.Load(), body, false, func(text []byte, err error) {
 		a, keep, err := s.readLogin(text, err)
 		if err != nil {
 			done(failure(err))
