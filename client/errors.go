@@ -26,7 +26,8 @@ var (
 	ErrExpired = errors.New("message expired before it was sent")
 	// ErrTooLong is returned for a packet that exceeds the server's Maximum Packet Size.
 	ErrTooLong = errors.New("packet is longer than the server allows")
-	// ErrUndeliverable is the result of a QoS 1 or 2 message that keeps making the server close the connection.
+	// ErrUndeliverable is the result of a QoS 1 or 2 message that keeps making the server close the connection. With
+	// MQTT 3.1.1, a network that keeps failing during a large message can also cause it.
 	ErrUndeliverable = errors.New("the server closes the connection whenever it gets this message")
 	// ErrKeepAlive ends a connection whose server did not answer a PINGREQ in time.
 	ErrKeepAlive = errors.New("no answer to PINGREQ")

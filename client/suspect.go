@@ -26,7 +26,8 @@ import (
 //   - The server has taken a later, smaller message of the same topic, but never one as large as the suspect.
 //   - A call waits for each message, and all of them are larger than any that the server has taken.
 //
-// Any other suspect waits, while the messages of other topics pass it as test messages.
+// With MQTT 5.0, the last three signs need a DISCONNECT, because a silent hang-up is more likely a network failure. Any
+// other suspect waits, while the messages of other topics pass it as test messages.
 
 const (
 	hangUpsBeforeTrial = 2
@@ -165,7 +166,8 @@ func (c *Client) weighEnd(err error) (foundCause bool) {
 	}
 	s.strikes++
 	isBlamed := qos.BlamesMessage(code) && c.stats.Sent == t.sent // a message with QoS 0 could be meant, too
-	if !c.isAtFault(x.Msg, isBlamed) {
+	isNetwork := c.conn.version >= packet.V5 && !code.Failed()
+	if !c.isAtFault(x.Msg, isBlamed, isNetwork) {
 		return t.hasFirstPass
 	}
 	err = fmt.Errorf("publish %d bytes to %.200q: %w: %w", len(x.Msg.Payload()), x.Msg.Topic(), ErrUndeliverable, err)
@@ -189,17 +191,17 @@ func hangUpCode(err error) (code packet.Reason, isHangUp bool) {
 }
 
 // isAtFault reports whether the evidence suffices to end the suspect p; mu is held.
-func (c *Client) isAtFault(p *packet.Publish, isBlamed bool) bool {
+func (c *Client) isAtFault(p *packet.Publish, isBlamed, isNetwork bool) bool {
 	s := &c.suspicion
 	switch {
 	case s.strikes < enoughStrikes:
 		return false
-	case isBlamed:
+	case isBlamed || bytes.ContainsFunc(p.Topic(), isDisallowed):
 		return true
+	case isNetwork:
+		return false
 	case c.familiar.has(p):
 		return c.pendingOf(s.seq).isUndercut && s.strikes >= strikesAfterTest
-	case bytes.ContainsFunc(p.Topic(), isDisallowed):
-		return true
 	case s.strikes < strikesAfterTest:
 		return false
 	case s.isOvertaken() && c.familiar.isTooLarge(p):

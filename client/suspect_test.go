@@ -1,6 +1,7 @@
 package client_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,6 +36,7 @@ func (s *pickyServer) serve(p *peer) {
 	for x := p.next(); x != nil; x = p.next() {
 		switch x := x.(type) {
 		case *packet.Connect:
+			p.v = x.Version
 			answer(&packet.Connack{SessionPresent: !x.CleanStart})
 		case *packet.Pingreq:
 			answer(&packet.Pingresp{})
@@ -126,10 +128,16 @@ func TestABadMessageBlocksNoOther(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			eachKindOfSession(t, func(t *testing.T, o client.Options, qos packet.QoS) {
-				s := &pickyServer{refuses: isBad, code: x.code}
-				s.publishAll(t, o, qos, x.limit, x.messages...)
-				if strings.Join(s.taken, " ") != x.taken || strings.Join(s.failed, " ") != x.failed {
-					t.Errorf("%q have arrived and %q have failed, want %q and %q", s.taken, s.failed, x.taken, x.failed)
+				servers := map[packet.Version]*pickyServer{packet.V5: {refuses: isBad, code: cmp.Or(x.code, packet.UnspecifiedError)}}
+				if x.code == 0 {
+					servers[packet.V311] = &pickyServer{refuses: isBad}
+				}
+				for version, s := range servers {
+					o.Version = version
+					s.publishAll(t, o, qos, x.limit, x.messages...)
+					if strings.Join(s.taken, " ") != x.taken || strings.Join(s.failed, " ") != x.failed {
+						t.Errorf("%v: %q have arrived and %q have failed, want %q and %q", version, s.taken, s.failed, x.taken, x.failed)
+					}
 				}
 			})
 		})
@@ -137,10 +145,11 @@ func TestABadMessageBlocksNoOther(t *testing.T) {
 }
 
 func TestAnOverloadedServerCostsNoMessage(t *testing.T) {
-	for _, code := range []packet.Reason{0, packet.ServerBusy} {
+	for version, code := range map[packet.Version]packet.Reason{packet.V311: 0, packet.V5: packet.ServerBusy} {
 		for _, messages := range [][]string{{"a=0", "a=1"}, {"a=0", "b=1"}, {"a=0", "a=1", "a=2", "b=1", "b=2", "c=1"}} {
 			eachKindOfSession(t, func(t *testing.T, o client.Options, qos packet.QoS) {
 				recovers := time.Now().Add(20 * time.Minute)
+				o.Version = version
 				s := &pickyServer{code: code}
 				s.refuses = func(p *packet.Publish) bool { return string(p.Payload()) != "0" && time.Now().Before(recovers) }
 				s.publishAll(t, o, qos, time.Hour, messages...)
@@ -157,10 +166,36 @@ func TestOtherTopicsPassAFamiliarMessageThatMustWait(t *testing.T) {
 	eachKindOfSession(t, func(t *testing.T, o client.Options, qos packet.QoS) {
 		recovers := time.Now().Add(20 * time.Minute)
 		s := &pickyServer{refuses: func(p *packet.Publish) bool { return len(p.Payload()) > 1000 && time.Now().Before(recovers) }}
+		o.Version = packet.V311
 		padding := strings.Repeat(" ", 999)
 		s.publishAll(t, o, qos, time.Hour, "a=9"+padding, "a=10"+padding, "b=1", "a=11"+padding, "b=2")
 		if got := strings.Join(s.taken, " "); got != "a=9 b=1 b=2 a=10 a=11" {
 			t.Errorf("%q have arrived and %q have failed", got, s.failed)
+		}
+	})
+}
+
+func TestAFlakyLinkCostsNoMessageWithMQTT5(t *testing.T) {
+	eachKindOfSession(t, func(t *testing.T, o client.Options, qos packet.QoS) {
+		recovers := time.Now().Add(20 * time.Minute)
+		s := &pickyServer{refuses: func(p *packet.Publish) bool { return len(p.Payload()) > 1000 && time.Now().Before(recovers) }}
+		s.publishAll(t, o, qos, time.Hour, "a=1", "picture=2"+strings.Repeat(" ", 2000), "a=3")
+		if got, want := strings.Join(s.taken, " "), "a=1 a=3 picture=2"; got != want {
+			t.Errorf("%q have arrived and %q have failed, want %q", got, s.failed, want)
+		}
+	})
+}
+
+func TestAForbiddenCharacterCountsAfterManyTopics(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var messages []string
+		for i := range 3000 {
+			messages = append(messages, fmt.Sprint(i, "=1"))
+		}
+		s := &pickyServer{refuses: func(p *packet.Publish) bool { return string(p.Topic()) == "bad\n" }}
+		s.publishAll(t, client.Options{}, 1, time.Minute, append(messages, "bad\n=2")...)
+		if want := []string{"bad\n=2"}; !slices.Equal(s.failed, want) {
+			t.Errorf("%q have failed, want %q", s.failed, want)
 		}
 	})
 }
