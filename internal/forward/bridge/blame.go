@@ -11,7 +11,7 @@ import (
 func blamesMessage(err error, remote *peer) bool {
 	g, _ := errors.AsType[goodbye](err)
 	end, _ := errors.AsType[lost](err)
-	return end.by == remote && !qos.ExcusesMessage(g.code)
+	return end.by == remote && !qos.ExcusesMessage(g.code) && !errors.Is(err, errMalformedMessage)
 }
 
 // namesTopic reports whether text mentions the topic name as a whole word. It returns false for a topic with a single

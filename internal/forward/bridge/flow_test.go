@@ -3,9 +3,11 @@ package bridge
 import (
 	"context"
 	"io"
+	"strings"
 	"testing"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/dial"
 	"github.com/myelin-mqtt/myelin/internal/forward"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -49,6 +51,18 @@ func TestABrokerWithoutQoS2AndRetainedMessages(t *testing.T) {
 	check(t, feed("\x62\x02\x00\x07", out, in)) // PUBREL
 	if string(out.to.unsent) != "\x32\x06\x00\x01t\x00\x07\x00" || string(out.from.unsent) != "\x50\x02\x00\x07\x70\x02\x00\x07" {
 		t.Errorf("the cluster gets % x, the leaf % x", out.to.unsent, out.from.unsent)
+	}
+}
+
+func TestATopicInLatin1GetsAHint(t *testing.T) {
+	out, in := newFlows(t, packet.Connack{})
+	ended := lost{feed("\x32\x08\x00\x03t\xfcr\x00\x07\x00", in, out), out.to}
+	hint := fault.Of(out.link.explainTakeover(&line{peer: out.to}, ended))[0].Hint
+	if !strings.Contains(hint, "Latin-1") || !strings.Contains(hint, "clean_session") {
+		t.Errorf("got the hint %q, want one about Latin-1 and clean_session", hint)
+	}
+	if blamesMessage(ended, out.to) {
+		t.Error("an outgoing message gets the blame")
 	}
 }
 

@@ -87,7 +87,7 @@ type Link struct {
 func New(s Settings, env Environment) *Link {
 	l := &Link{
 		Settings: s, Environment: env, rules: [2][]Rule{slices.Concat(s.Out, s.Both), slices.Concat(s.In, s.Both)},
-		steps: s.steps(), farEnd: "the far end", states: [2]string{"0", "1"}, pause: forward.FirstPause, echoes: echoes{},
+		steps: s.steps(), farEnd: "the far end", states: [2]string{"0", "1"}, pause: forward.FirstPause,
 		status: Status{Name: s.ClientID, Since: time.Now()}, stateTopic: s.StateTopic, signer: newSigner(),
 	}
 	for _, url := range s.URLs {
@@ -333,7 +333,7 @@ func exchange(ctx context.Context, out, in *flow) error {
 			if out.link.conflicts.hasEnded() {
 				out.link.conflicts = nil
 			}
-			out.link.echoes.expire(time.Now())
+			out.link.echoes.expire(out.link.pause, len(out.unanswered)+len(out.incomplete)+len(in.queue) > 0)
 			err = cmp.Or(remote.keepAlive(), local.keepAlive(), out.check(), in.check(), in.askAgain(out))
 		}
 	}

@@ -16,6 +16,8 @@ const (
 	// loopWindow is how long the bridge expects an echo, and the period over which it counts identical messages.
 	loopWindow = 10 * time.Second
 	maxRepeats = 100
+	// maxEchoes is the number of expected echoes above which they expire even on a busy connection.
+	maxEchoes = 1 << 14
 )
 
 // digest returns the hash of a payload, for use in a loop mark.
@@ -63,22 +65,46 @@ func isLooping(properties []packet.UserProperty, here, there uint64) bool {
 }
 
 // echoes helps a bridge recognize its own messages when they come back from a remote broker that lacks the No Local
-// option. It maps the hash of each outgoing message to the times at which the message was sent.
-type echoes map[uint64][]time.Time
-
-// take reports whether an echo with the hash h is expected, and if so removes its oldest entry.
-func (e echoes) take(h uint64) bool {
-	sent := e[h]
-	if len(sent) > 0 {
-		e[h] = sent[1:]
-	}
-	return len(sent) > 0
+// option.
+type echoes struct {
+	sent  map[uint64][]time.Duration // by hash: the value of clock when each message was sent
+	count int                        // of the entries in sent
+	clock time.Duration              // see expire
 }
 
-func (e echoes) expire(now time.Time) {
-	for h, sent := range e {
-		if e[h] = slices.DeleteFunc(sent, func(at time.Time) bool { return now.Sub(at) > loopWindow }); len(e[h]) == 0 {
-			delete(e, h)
+// expect records an outgoing message with the hash h.
+func (e *echoes) expect(h uint64) {
+	if e.sent == nil {
+		e.sent = map[uint64][]time.Duration{}
+	}
+	e.sent[h] = append(e.sent[h], e.clock)
+	e.count++
+}
+
+// take reports whether an echo with the hash h is expected, and if so removes its oldest entry.
+func (e *echoes) take(h uint64) bool {
+	switch sent := e.sent[h]; len(sent) {
+	case 0:
+		return false
+	case 1:
+		delete(e.sent, h)
+	default:
+		e.sent[h] = sent[1:]
+	}
+	e.count--
+	return true
+}
+
+// expire advances the clock, and forgets overdue echoes. The clock stops while messages are unacknowledged, because
+// whatever delays them also delays the echoes.
+func (e *echoes) expire(elapsed time.Duration, hasUnacknowledged bool) {
+	if hasUnacknowledged && e.count <= maxEchoes {
+		return
+	}
+	e.clock += elapsed
+	for h, sent := range e.sent {
+		for i := 0; i < len(sent) && e.clock-sent[i] > loopWindow; i++ {
+			e.take(h)
 		}
 	}
 }

@@ -136,8 +136,7 @@ func (f *flow) cross(t *transfer, m *forward.Message, name string, qos packet.Qo
 		f.onSent(t, qos)
 		if f.direction == Out && f.echoing {
 			if back, _ := route(l.rules[In], In, name); back != nil {
-				h := mark(sum, name, "")
-				l.echoes[h] = append(l.echoes[h], f.now)
+				l.echoes.expect(mark(sum, name, ""))
 			}
 		}
 	}

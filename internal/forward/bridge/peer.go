@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/uplink"
 	"github.com/myelin-mqtt/myelin/internal/forward"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -193,6 +194,11 @@ func reader(r io.Reader, v packet.Version, maxPacket int) func() ([]forward.Pack
 	}
 }
 
+// errMalformedMessage ends the connection [MQTT-4.13.1-1], and a persistent session then gets the message again.
+var errMalformedMessage = fault.WithHint(errors.New("malformed message"),
+	"some brokers, such as RabbitMQ, pass on topics in Latin-1 instead of UTF-8. Fix the publisher, remove the message if it is "+
+		"retained, and connect once with `clean_session: true`, which discards the remote broker's queue")
+
 // parse returns the complete packets in b. A DISCONNECT is an error.
 func parse(b []byte, v packet.Version, maxPacket int) (packets []forward.Packet, rest []byte, err error) {
 	packets = make([]forward.Packet, 0, min(len(b)/4, 32))
@@ -213,6 +219,9 @@ func parse(b []byte, v packet.Version, maxPacket int) (packets []forward.Packet,
 				p = &packet.Connack{Code: max(packet.Reason(b[header+1]), packet.UnsupportedProtocolVersion)}
 				err = nil
 			}
+		}
+		if err != nil && t == packet.PUBLISH {
+			err = fmt.Errorf("%w: %w", errMalformedMessage, err)
 		}
 		if err != nil {
 			return packets, b, err
