@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"log"
@@ -175,6 +176,49 @@ func TestACME(t *testing.T) {
 			if err := s.stop(); err != nil {
 				t.Errorf("%s: %v\n%s", x.domain, err, s.log)
 			}
+		}
+	}
+}
+
+// TestACMEChangeOfCA checks that the old certificate serves while a new CA fails, that the log has that CA's reason,
+// and that a CA that works replaces the certificate.
+func TestACMEChangeOfCA(t *testing.T) {
+	if os.Getenv("MYELIN_TCP") != "" {
+		t.Skip("a broker that runs already has certificates of its own")
+	}
+	t.Parallel()
+	const domain = "moved.example"
+	reachable, errFirst := port.Free()
+	unreachable, errSecond := port.Free()
+	if err := errors.Join(errFirst, errSecond); err != nil {
+		t.Fatal(err)
+	}
+	staging := startPebble(t, reachable, reachable)
+	production := startPebble(t, reachable, reachable)
+	cache := t.TempDir()
+	for _, step := range []struct {
+		configured, issuer *authority
+		addr, log          string
+	}{
+		{staging, staging, reachable, `msg="certificate issued"`},
+		{production, staging, unreachable, `reason="tls-alpn-01: urn:ietf:params:acme:error:unauthorized: Failed to connect`},
+		{production, production, reachable, `msg="certificate issued"`},
+	} {
+		s := &secure{broker: &broker{name: "acme"}, t: t, dir: t.TempDir()}
+		conf := s.write("myelin.yaml", fmt.Sprintf("durability: memory\nlisteners: ['tls://%s']\n"+
+			"acme: {domains: %s, directory: '%s', directory_ca: %s, cache: %s}\n",
+			step.addr, domain, step.configured.directory, step.configured.ca.File, cache))
+		if err := s.serve([]string{step.addr}, "--config", conf); err != nil {
+			t.Fatalf("%v\n%s", err, s.log)
+		}
+		s.logs(step.log, 1)
+		trust := &tls.Config{ServerName: domain, RootCAs: step.issuer.root(t)}
+		c, err := tls.DialWithDialer(&net.Dialer{Timeout: wait.Patience}, "tcp", step.addr, trust)
+		if err == nil {
+			_ = c.Close()
+		}
+		if err := errors.Join(err, s.stop()); err != nil {
+			t.Fatalf("after %s: %v\n%s", step.log, err, s.log)
 		}
 	}
 }

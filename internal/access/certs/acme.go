@@ -1,6 +1,7 @@
 package certs
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -34,10 +35,11 @@ type ACMEOptions struct {
 
 // ACME is an Issuer that gets certificates from an ACME authority (RFC 8555) and renews them in time.
 type ACME struct {
-	o     ACMEOptions
-	m     *autocert.Manager
-	life  context.Context // context of Run, which ends the requests
-	cache *acmeCache
+	o      ACMEOptions
+	m      *autocert.Manager
+	life   context.Context // context of Run, which ends the requests
+	cache  *acmeCache
+	failed *challengeErrors
 }
 
 const (
@@ -51,6 +53,7 @@ const issueHint = "the broker must reach the authority and write to acme.cache; 
 
 // NewACME checks the options and reads the cache. It sends no requests before Run.
 func NewACME(o ACMEOptions) (*ACME, error) {
+	o.Directory = cmp.Or(o.Directory, autocert.DefaultACMEDirectory)
 	o.Domains = slices.Clone(o.Domains)
 	for n, d := range o.Domains {
 		o.Domains[n] = serverName(d)
@@ -67,9 +70,10 @@ func NewACME(o ACMEOptions) (*ACME, error) {
 			return nil, l.faults
 		}
 	}
+	i.failed = &challengeErrors{RoundTripper: stoppable{i, t}, domains: o.Domains}
 	i.m = &autocert.Manager{
 		Prompt: autocert.AcceptTOS, Cache: i.cache, Email: o.Email, HostPolicy: autocert.HostWhitelist(o.Domains...),
-		Client: &acme.Client{DirectoryURL: o.Directory, HTTPClient: &http.Client{Transport: stoppable{i, t}, Timeout: time.Minute}},
+		Client: &acme.Client{DirectoryURL: o.Directory, HTTPClient: &http.Client{Transport: i.failed, Timeout: time.Minute}},
 	}
 	return i, nil
 }
@@ -137,14 +141,18 @@ func (i *ACME) fetch() (all bool) {
 			SupportedCurves:  []tls.CurveID{tls.CurveP256},
 			SignatureSchemes: []tls.SignatureScheme{tls.ECDSAWithP256AndSHA256},
 		})
+		log := i.o.Logger.With("domain", d)
+		if reason := i.failed.drain(d); reason != "" {
+			log = log.With("reason", reason)
+		}
 		switch {
 		case i.life.Err() != nil:
 			return false
 		case err != nil:
 			all = false
-			i.o.Logger.Error("certificate not issued", "domain", d, "err", err, "hint", issueHint)
+			log.Error("certificate not issued", "err", err, "hint", issueHint)
 		case isOverdue(c.Leaf):
-			i.o.Logger.Warn("certificate not renewed yet", "domain", d, "until", c.Leaf.NotAfter, "hint", issueHint)
+			log.Warn("certificate not renewed yet", "until", c.Leaf.NotAfter, "hint", issueHint)
 		}
 	}
 	return all

@@ -3,13 +3,16 @@ package certs
 import (
 	"context"
 	"crypto/tls"
-	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"golang.org/x/crypto/acme/autocert"
 )
+
+// directorySuffix follows a domain in the name of the file that holds the directory URL of its certificate's CA.
+const directorySuffix = "+directory"
 
 // acmeCache is the autocert.Cache of an ACME issuer. Every certificate that the manager loads, gets or renews passes
 // through the cache, so handshakes take their certificates from here and never wait for the authority.
@@ -20,21 +23,21 @@ type acmeCache struct {
 	certs map[string]*tls.Certificate // by domain
 }
 
-// openACMECache loads the certificates of earlier runs.
+// openACMECache loads the certificates of earlier runs. It writes nothing.
 func openACMECache(o ACMEOptions) *acmeCache {
 	c := &acmeCache{DirCache: autocert.DirCache(o.Cache), o: o, certs: map[string]*tls.Certificate{}}
 	for _, d := range o.Domains {
-		_, _ = c.Get(context.Background(), d) // ACME.fetch reads the file again, and reports errors
+		_, _, _ = c.load(context.Background(), d) // ACME.fetch reads the file again, and reports errors
 	}
 	return c
 }
 
-// Get implements autocert.Cache.
+// Get implements autocert.Cache. It hides a certificate of another CA from the manager, which then orders a new one.
+// Handshakes use the old certificate until that succeeds.
 func (c *acmeCache) Get(ctx context.Context, name string) ([]byte, error) {
-	data, err := c.DirCache.Get(ctx, name)
-	if cert := c.use(name, data); cert != nil {
-		c.o.Logger.Info("certificate loaded", "domain", name, "issuer", cert.Leaf.Issuer.CommonName, "until", cert.Leaf.NotAfter,
-			"hint", "to change the authority, delete "+filepath.Join(c.o.Cache, name)+" and restart")
+	data, lacksDirectory, err := c.load(ctx, name)
+	if lacksDirectory {
+		c.saveDirectory(ctx, name)
 	}
 	return data, err
 }
@@ -42,18 +45,62 @@ func (c *acmeCache) Get(ctx context.Context, name string) ([]byte, error) {
 // Put implements autocert.Cache. Handshakes use a new certificate even if the disk is full.
 func (c *acmeCache) Put(ctx context.Context, name string, data []byte) error {
 	err := c.DirCache.Put(ctx, name, data)
-	if cert := c.use(name, data); cert != nil {
-		c.o.Logger.Info("certificate issued", "domain", name, "until", cert.Leaf.NotAfter)
-		if err != nil {
-			c.o.Logger.Error("certificate not saved", "domain", name, "err", err)
-		}
+	cert := c.parse(name, data)
+	if cert == nil {
+		return err
+	}
+	if err == nil {
+		c.saveDirectory(ctx, name)
+	}
+	c.mu.Lock()
+	c.certs[name] = cert
+	c.mu.Unlock()
+	c.o.Logger.Info("certificate issued", "domain", name, "until", cert.Leaf.NotAfter)
+	if err != nil {
+		c.o.Logger.Error("certificate not saved", "domain", name, "err", err)
 	}
 	return err
 }
 
-// use makes an entry the current certificate of its domain, and returns the certificate. It returns nil unless the
-// entry is a valid and new certificate: the manager also stores challenges and the account's key.
-func (c *acmeCache) use(name string, data []byte) *tls.Certificate {
+// load reads an entry, and uses it for handshakes if it is a new certificate. A certificate whose CA is not recorded
+// counts as one of the configured CA, so that an upgrade orders nothing.
+func (c *acmeCache) load(ctx context.Context, name string) (data []byte, lacksDirectory bool, err error) {
+	data, err = c.DirCache.Get(ctx, name)
+	cert := c.parse(name, data)
+	if cert == nil {
+		return data, false, err
+	}
+	record, _ := c.DirCache.Get(ctx, name+directorySuffix)
+	directory := strings.TrimSpace(string(record))
+	isForeign := directory != "" && directory != c.o.Directory
+	c.mu.Lock()
+	old := c.certs[name]
+	isNew := old == nil || (!isForeign && !cert.Leaf.Equal(old.Leaf) && !cert.Leaf.NotBefore.Before(old.Leaf.NotBefore))
+	if isNew {
+		c.certs[name] = cert
+	}
+	c.mu.Unlock()
+	if isNew {
+		c.o.Logger.Info("certificate loaded", "domain", name, "issuer", cert.Leaf.Issuer.CommonName, "until", cert.Leaf.NotAfter)
+		if isForeign {
+			c.o.Logger.Info("the CA has changed; the certificate stays in use until the new CA issues one", "domain", name)
+		}
+	}
+	if isForeign {
+		return nil, false, autocert.ErrCacheMiss
+	}
+	return data, directory == "", nil
+}
+
+// saveDirectory records that the stored certificate of a domain is from the configured CA.
+func (c *acmeCache) saveDirectory(ctx context.Context, domain string) {
+	if err := c.DirCache.Put(ctx, domain+directorySuffix, []byte(c.o.Directory+"\n")); err != nil {
+		c.o.Logger.Warn("CA of the certificate not saved", "domain", domain, "err", err)
+	}
+}
+
+// parse returns the valid certificate in an entry, or nil: the manager also stores challenges and the account's key.
+func (c *acmeCache) parse(name string, data []byte) *tls.Certificate {
 	if !slices.Contains(c.o.Domains, name) {
 		return nil
 	}
@@ -61,14 +108,6 @@ func (c *acmeCache) use(name string, data []byte) *tls.Certificate {
 	if err != nil || cert.Leaf.VerifyHostname(name) != nil || time.Now().After(cert.Leaf.NotAfter) {
 		return nil
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if old := c.certs[name]; old != nil {
-		if cert.Leaf.Equal(old.Leaf) || cert.Leaf.NotBefore.Before(old.Leaf.NotBefore) {
-			return nil
-		}
-	}
-	c.certs[name] = &cert
 	return &cert
 }
 

@@ -183,3 +183,30 @@ func TestACMEDoesNotReturnToAnOlderCertificate(t *testing.T) {
 		t.Error("the older certificate is in use")
 	}
 }
+
+// CAs backdate certificates by different amounts, so the new CA's certificate may look older.
+func TestACMEUsesABackdatedCertificateOfANewCA(t *testing.T) {
+	const domain = "moved.example"
+	o := ACMEOptions{Domains: []string{domain}, Cache: t.TempDir(), Directory: "https://127.0.0.1/old"}
+	cacheCertificate(t, o.Cache, domain)
+	if _, err := quietACME(t, o).cache.Get(t.Context(), domain); err != nil {
+		t.Fatalf("a certificate without a recorded CA: %v", err)
+	}
+	o.Directory = "https://127.0.0.1/new"
+	cache := quietACME(t, o).cache
+	if _, err := cache.Get(t.Context(), domain); err == nil || cache.current(domain) == nil {
+		t.Fatalf("got the error %v, want a cache miss with the old certificate in use", err)
+	}
+	issued := pki.New(t.TempDir(), "ca").Leaf(domain, func(c *x509.Certificate) {
+		c.DNSNames = o.Domains
+		c.NotBefore = time.Now().AddDate(0, 0, -60)
+	})
+	key, errKey := os.ReadFile(issued.Key)
+	cert, errCert := os.ReadFile(issued.Cert)
+	if err := errors.Join(errKey, errCert, cache.Put(t.Context(), domain, slices.Concat(key, cert))); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := cache.Get(t.Context(), domain); err != nil || !cache.current(domain).Leaf.Equal(issued.X509) {
+		t.Errorf("got the error %v, want none and the new certificate in use", err)
+	}
+}
