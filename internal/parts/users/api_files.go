@@ -25,7 +25,7 @@ func exportUsers(_ context.Context, e editor, in *exportUsersIn) (api.Stream, er
 }
 
 type importIn struct {
-	File   api.FileParam `json:"file" use:"argreq" doc:"The text of the file, up to 256 MiB."`
+	File   api.FileParam `json:"file" use:"argreq" log:"hidden" doc:"The text of the file, up to 256 MiB."`
 	Hash   string        `json:"hash,omitempty" doc:"How EMQX made the column password_hash: md5, sha, sha256 or sha512 with the place of the salt, as in sha256:suffix, sha256:prefix or sha256:disable; or bcrypt, plain, or pbkdf2:MAC_FUN:ITERATIONS."`
 	Prune  bool          `json:"prune,omitempty" doc:"Remove the users that the file does not have. An export also removes roles."`
 	DryRun bool          `json:"dry_run,omitempty" doc:"Only check the file, and count what would change."`
@@ -43,7 +43,7 @@ type Import struct {
 	Passwords []UserPassword `json:"passwords" doc:"Generated for the new users that had none in the file. They cannot be shown again."`
 	Reopened  []string       `json:"reopened,omitempty" doc:"Users that were removed or disabled and can connect again, or get another password or method. An old file undoes a revocation."`
 	LeftOut   []string       `json:"left_out,omitempty" doc:"Users of the file that were removed, and stay so. Add one again to import it."`
-	Warnings  []string       `json:"warnings,omitempty" doc:"Denials in roles that probably match nothing, and hints about the new users and left_out."`
+	Warnings  []string       `json:"warnings,omitempty" doc:"Changed rights of existing users and roles, denials that probably match nothing, and hints about the new users and left_out."`
 
 	batch string // of the passwords
 	by    editor

@@ -152,7 +152,7 @@ type Imported struct {
 	Batch                              string      // of these passwords, for PasswordsShown; "" if there are none
 	Reopened                           []string    // users that gain or regain a way to connect
 	LeftOut                            []string    // users of the file that were removed, and stay so
-	Warnings                           []string    // about the roles, LeftOut, and users that need TLS
+	Warnings                           []string    // about changed rights, the roles, LeftOut, and users that need TLS
 	After                              Outlook     // only of a dry run
 }
 
@@ -161,6 +161,7 @@ type importer struct {
 	*draft
 	Imported
 	seen    map[string]int // the line of each key
+	reports []string       // kept apart from Warnings, which warn searches for each line
 	needTLS bool           // a new user keeps its password, and the file does not say whether it uses TLS
 }
 
@@ -194,6 +195,7 @@ func (s *Service) Import(ctx context.Context, by Actor, text []byte, o ImportOpt
 			m.prune(file.export)
 		}
 		result = m.Imported
+		result.Warnings = slices.Concat(m.reports, m.Warnings)
 		if o.DryRun {
 			result.Passwords = nil
 			result.Batch = ""
@@ -265,6 +267,9 @@ func (m *importer) take(x *item) (err error) {
 		m.Added++
 	case len(m.steps) > before:
 		m.Changed++
+		if x.rules != nil {
+			m.report("the file replaces the rules of the role %q", x.name)
+		}
 	default:
 		m.Unchanged++
 	}
@@ -313,7 +318,7 @@ func (m *importer) takeUser(x *item) error {
 	if err := x.applyTo(u); err != nil {
 		return err
 	}
-	if x.kindGivesRole {
+	if x.kindGivesRole && !x.keepsRoles(old) {
 		if old == nil && x.kind == "" && len(u.Roles) == 0 {
 			x.kind = usualKind
 		}
@@ -333,6 +338,9 @@ func (m *importer) takeUser(x *item) error {
 	if old == nil {
 		u.FileID = auth.FileID(x.hash)
 		m.needTLS = m.needTLS || (x.Plain == nil && x.hash+x.chosen != "")
+	} else {
+		m.reportChanges(old, u)
+		m.reportLimitedSuperuser(x, u)
 	}
 	if m.reopens(old, u, x) {
 		m.Reopened = append(m.Reopened, u.Name)

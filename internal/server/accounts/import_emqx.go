@@ -22,6 +22,8 @@ type emqxFields struct {
 	superuser  *bool
 }
 
+func (f *emqxFields) isSuperuser() bool { return f.superuser != nil && *f.superuser }
+
 // hashMethod says how EMQX has made the hashes of a file. The file itself does not tell.
 type hashMethod struct {
 	name   string
@@ -79,18 +81,20 @@ const (
 		"devices/NAME/#; change that role with `myelin ctl role set other`, or add the column kind or roles"
 )
 
-// takeEMQX applies is_superuser to the kind of an item. old is nil for a new user.
+// takeEMQX applies is_superuser to the kind of an item. old is nil for a new user. The column never promotes an
+// existing user, whom the owner may have limited since an earlier import.
 func (m *importer) takeEMQX(x *item, old *identity.User) error {
 	isNew := x.isFromEMQX && old == nil
-	isSuperuser := x.superuser != nil && *x.superuser
 	switch {
 	case isNew && x.hash+x.chosen == "":
 		return errors.New("the user has neither password nor password_hash")
-	case isSuperuser && x.kind != "" && !strings.EqualFold(x.kind, superuserKind):
+	case x.isSuperuser() && x.kind != "" && !strings.EqualFold(x.kind, superuserKind):
 		return errors.New("a superuser has the kind app: clear is_superuser or kind")
-	case isSuperuser:
-		x.kind = superuserKind
-	case x.superuser != nil && old != nil && old.Kind == superuserKind:
+	case x.isSuperuser():
+		if old == nil || old.Kind == superuserKind {
+			x.kind = superuserKind
+		}
+	case x.superuser != nil && old != nil && old.Kind == superuserKind && slices.Contains(old.Roles, superuserKind):
 		x.kind = cmp.Or(x.kind, usualKind)
 	case isNew && x.kind == "" && strings.Join(x.Roles, "") == "":
 		m.warn(emqxTopicsHint)

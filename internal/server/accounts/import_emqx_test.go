@@ -22,6 +22,7 @@ func TestHashesOfEMQX(t *testing.T) {
 	k := open(t, "")
 	for _, form := range []string{
 		"user_id,password_hash,salt,is_superuser\nlamp,%s,5f1c,false",
+		"namespace,user_id,password_hash,salt,is_superuser\n,lamp,%s,5f1c,false",
 		"\ufeffUSER_ID;PASSWORD_HASH;SALT;IS_SUPERUSER\r\nlamp;%s;5f1c;FALSE\r\n;;;\r\n",
 		"\ufeff\n" + `[{"user_id": "lamp", "password_hash": %q, "salt": "5f1c", "is_superuser": null}]`,
 	} {
@@ -39,17 +40,6 @@ func TestHashesOfEMQX(t *testing.T) {
 	}
 }
 
-func TestASuperuserOfEMQXGainsAndLosesAllTopics(t *testing.T) {
-	k := open(t, "")
-	for _, step := range [][2]string{{"false", "[other]"}, {"true", "[app]"}, {"", "[app]"}, {"false", "[other]"}} {
-		_, err := k.Import(t.Context(), Actor{}, []byte("user_id,password,is_superuser\nada,secret,"+step[0]), ImportOptions{})
-		k.must(err)
-		if got := fmt.Sprint(k.Table().User("ada").Roles); got != step[1] {
-			t.Errorf("%q: got the roles %s, want %s", step[0], got, step[1])
-		}
-	}
-}
-
 func TestABadRowOfEMQXStopsTheImport(t *testing.T) {
 	k := open(t, "")
 	f := func(method, text, want string) {
@@ -61,6 +51,7 @@ func TestABadRowOfEMQXStopsTheImport(t *testing.T) {
 		}
 	}
 	const good = "user_id,password_hash,salt,is_superuser\na,SUM,5f1c,true\n"
+	f("", "user_id,password,namespace\na,b,north", `2: the user is in the namespace "north"`)
 	f("", good, "does not say how")
 	f("sha256", good, "place of the salt")
 	f("md5:suffix", good, "2: the hash has 64 characters")

@@ -169,9 +169,9 @@ func parseTable(text []byte, take func(*item)) (faults fault.Faults) {
 }
 
 const knownTitles = "user, and any of password, hash, kind, roles, client_id, plain, disabled, attribute.NAME, and notes, " +
-	"which is ignored; a file of EMQX has user_id, is_superuser, and either password, or password_hash and salt"
+	"which is ignored; a file of EMQX has user_id, is_superuser, an empty namespace, and either password, or password_hash and salt"
 
-var columnNames = strings.Fields("user password hash kind roles clientid plain disabled passwordhash salt issuperuser")
+var columnNames = strings.Fields("user password hash kind roles clientid plain disabled passwordhash salt issuperuser namespace")
 
 // column is a column of a table.
 type column struct {
@@ -244,6 +244,9 @@ func (x *item) setCell(c column, number int, raw string) (err error) {
 		return nil
 	case c.name == "" && cell != "":
 		return fmt.Errorf("column %d has a value, but no title", number)
+	case c.name == "namespace" && cell != "":
+		return fmt.Errorf("the user is in the namespace %s, but Myelin has no namespaces; clear the cell, and use roles instead",
+			fault.Quote(cell))
 	case c.name == "user" && cell == "":
 		return errors.New("the column user is empty")
 	case (c.name == "password" || c.name == "salt") && raw != cell:
@@ -252,7 +255,7 @@ func (x *item) setCell(c column, number int, raw string) (err error) {
 		return fmt.Errorf("a spreadsheet has rounded the number in the column %s; open the original with that column as text", c.title)
 	}
 	switch c.name {
-	case "":
+	case "", "namespace":
 	case "user":
 		x.name = cell
 		x.isFromEMQX = strings.HasSuffix(strings.ToLower(c.title), "id")
