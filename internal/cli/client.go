@@ -19,6 +19,7 @@ import (
 	"github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/base/uplink"
 	"github.com/myelin-mqtt/myelin/internal/dial"
 	"github.com/myelin-mqtt/myelin/internal/server/part"
 )
@@ -190,12 +191,18 @@ func (f *clientFlags) leave(c *client.Client) {
 // whyClosed returns the reason why a client has ended.
 func whyClosed(c *client.Client) error { return cmp.Or(c.Err(), client.ErrClosed) }
 
-// afterUpload limits ctx to the time wait, which an upload of c extends. 0 means no limit.
-func afterUpload(ctx context.Context, c *client.Client, wait time.Duration) (context.Context, context.CancelFunc) {
-	if wait == 0 {
+// waitLimit returns the limit of -W, which an upload of c extends. Only the default allows for the buffer of a proxy,
+// because scripts rely on the time that they give.
+func (f *clientFlags) waitLimit(c *client.Client, wait time.Duration) uplink.Limit {
+	return uplink.Limit{Line: hidden.Get(c), Timeout: wait, Strict: f.has("wait")}
+}
+
+// afterUpload applies a limit to ctx, unless its timeout is 0.
+func afterUpload(ctx context.Context, limit uplink.Limit) (context.Context, context.CancelFunc) {
+	if limit.Timeout == 0 {
 		return ctx, func() {}
 	}
-	return hidden.Get(c).WithTimeout(ctx, wait)
+	return limit.Apply(ctx)
 }
 
 // within applies the time limit of the -W flag to ctx. When the duration wait has passed, the returned context is

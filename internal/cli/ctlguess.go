@@ -14,7 +14,7 @@ import (
 )
 
 // usualVerbs returns the verbs that a user may mean by word, the most likely first. It returns nil if word is not a
-// common verb.
+// common verb. Only a plain synonym of remove leads to a command that destroys something.
 func usualVerbs(word string) []string {
 	switch word {
 	case "list", "ls":
@@ -25,10 +25,10 @@ func usualVerbs(word string) []string {
 		return []string{"add", "set"}
 	case "set", "edit", "update", "change", "modify":
 		return []string{"set"}
-	case "remove", "delete", "del", "rm", "drop":
+	case "remove", "delete", "del", "rm":
 		return []string{"remove"}
-	case "prune", "clear", "clean", "purge", "flush", "wipe", "reset":
-		return []string{"prune", "remove"}
+	case "prune", "clear", "clean", "purge", "flush", "wipe", "reset", "drop":
+		return []string{word}
 	case "passwd":
 		return []string{"password"}
 	case "validate":
@@ -39,12 +39,17 @@ func usualVerbs(word string) []string {
 	return nil
 }
 
+// isDestructive reports whether the commands with a name delete data or withdraw access.
+func isDestructive(name string) bool {
+	return slices.Contains([]string{"remove", "prune", "forget", "skip", "revoke", "restore", "end-logins"}, name)
+}
+
 // meantCommand returns the one of names that a user probably means by word, or "". A common verb is not a misspelling:
 // get must not lead to set.
 func meantCommand(word string, names []string) string {
 	verbs := usualVerbs(word)
 	if verbs == nil {
-		return fault.Nearest(word, names)
+		return fault.Nearest(word, slices.DeleteFunc(slices.Clone(names), isDestructive))
 	}
 	if i := slices.IndexFunc(verbs, func(v string) bool { return slices.Contains(names, v) }); i >= 0 {
 		return verbs[i]

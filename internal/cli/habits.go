@@ -72,6 +72,9 @@ func lookUp(root *cobra.Command, words []string) (_ *cobra.Command, rest []strin
 	first := words[0]
 	standsAlone := len(words) == 1 || strings.HasPrefix(words[1], "-")
 	if !standsAlone {
+		if asksForConfig(first, words[1]) || asksForConfig(words[1], first) {
+			return subcommand(subcommand(ctl, "broker"), "config"), fromFirstFlag(words[2:])
+		}
 		if c := cmp.Or(findVerb(findNoun(ctl, first), words[1]), findVerb(findNoun(ctl, words[1]), first)); c != nil {
 			return c, words[2:]
 		}
@@ -102,6 +105,18 @@ func lookUp(root *cobra.Command, words []string) (_ *cobra.Command, rest []strin
 		return nil, nil
 	}
 	return found[0], words[1:]
+}
+
+func asksForConfig(noun, verb string) bool {
+	return (noun == "config" || noun == "conf") && slices.Contains(usualVerbs(verb), "show")
+}
+
+// fromFirstFlag drops the leading arguments, for a command that takes none.
+func fromFirstFlag(words []string) []string {
+	for len(words) > 0 && !strings.HasPrefix(words[0], "-") {
+		words = words[1:]
+	}
+	return words
 }
 
 // subcommand returns the listed subcommand with a name, or nil. parent may be nil.

@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/myelin-mqtt/myelin/client"
-	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/base/uplink"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -64,7 +64,8 @@ type publisher struct {
 	wait    time.Duration
 
 	results chan result // never full: it has room for all outstanding messages
-	waiting int         // messages without an acknowledgement
+	limit   uplink.Limit
+	waiting int // messages without an acknowledgement
 	sent    int
 	refused int
 	first   error // the error of the first message that failed
@@ -98,6 +99,7 @@ func (x *publisher) run(ctx context.Context, f *clientFlags) error {
 	if err != nil {
 		return err
 	}
+	x.limit = f.waitLimit(c, x.wait)
 	err = f.checkKey(x.message.Topic)
 	if err == nil {
 		err = x.publish(ctx, c, m, next)
@@ -162,7 +164,7 @@ func (x *publisher) publish(ctx context.Context, c *client.Client, m *client.Mes
 			silence.Reset(x.wait)
 			silentSince = time.Now()
 		case <-timeout:
-			if left := hidden.Get(c).TimeLeft(silentSince, x.wait); left > 0 {
+			if left := x.limit.TimeLeft(silentSince); left > 0 {
 				silence.Reset(left)
 				continue
 			}
@@ -177,7 +179,7 @@ func (x *publisher) publish(ctx context.Context, c *client.Client, m *client.Mes
 }
 
 func (x *publisher) send(ctx context.Context, c *client.Client, m *client.Message) error {
-	ctx, cancel := afterUpload(ctx, c, x.wait)
+	ctx, cancel := afterUpload(ctx, x.limit)
 	defer cancel()
 	begin := time.Now()
 	err := c.PublishAsync(ctx, m, func(r client.Receipt, err error) {

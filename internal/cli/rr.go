@@ -14,6 +14,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/base/uplink"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/topic"
 )
@@ -176,7 +177,7 @@ func (x *rr) check(f *clientFlags) error {
 func (x *rr) ask(
 	ctx context.Context, f *clientFlags, c *client.Client, m *client.Message, next func() ([]byte, error), printer *receiver,
 ) error {
-	a := &asker{c: c, wait: x.wait, response: x.response, answers: max(x.count, 1), fresh: x.fresh}
+	a := &asker{c: c, limit: f.waitLimit(c, x.wait), response: x.response, answers: max(x.count, 1), fresh: x.fresh}
 	if x.latency {
 		a.answers = 1
 	}
@@ -223,7 +224,7 @@ func (x *rr) ask(
 // response topic given by the user, it uses a subscription of its own.
 type asker struct {
 	c        *client.Client
-	wait     time.Duration
+	limit    uplink.Limit
 	response string
 	answers  int  // for each request
 	fresh    bool // ignore retained messages
@@ -260,7 +261,7 @@ func random(n int) []byte {
 
 // ask sends a request, and calls answer for each answer.
 func (a *asker) ask(ctx context.Context, m *client.Message, answer func(*client.Received) error) error {
-	patient, cancel := afterUpload(ctx, a.c, a.wait)
+	patient, cancel := afterUpload(ctx, a.limit)
 	defer cancel()
 	n, err := a.exchange(patient, m, answer)
 	var refused *client.ReasonError
@@ -270,9 +271,9 @@ func (a *asker) ask(ctx context.Context, m *client.Message, answer func(*client.
 	case ctx.Err() != nil:
 		return errInterrupted()
 	case patient.Err() != nil && errors.Is(err, context.DeadlineExceeded):
-		what := fmt.Sprintf("no answer to a request to %s within %s", m.Topic, a.wait)
+		what := fmt.Sprintf("no answer to a request to %s within %s", m.Topic, a.limit.Timeout)
 		if n > 0 {
-			what = fmt.Sprintf("%d of %d answers to a request to %s within %s", n, a.answers, m.Topic, a.wait)
+			what = fmt.Sprintf("%d of %d answers to a request to %s within %s", n, a.answers, m.Topic, a.limit.Timeout)
 		}
 		return withCode(exitTimeout, fmt.Errorf("%s: %w", what, errTimeUp), a.timeoutHint(m))
 	case errors.As(err, &refused) && refused.Code == packet.NoMatchingSubscribers:

@@ -103,7 +103,7 @@ func TestCtlSaysWhatItIgnores(t *testing.T) {
 		code int
 		says string
 	}{
-		{"retained clear", 2, "`myelin ctl retained remove`?"},
+		{"retained clear", 2, "`myelin ctl retained --help`"},
 		{"retained kitchen", 0, "this runs `myelin ctl retained list kitchen`"},
 		{"retained list clear", 0, ""},
 		{"retained remove clear", 0, "no retained message"},

@@ -79,6 +79,11 @@ func find[T any](c net.Conn) (found T, ok bool) {
 // after the last bytes of an upload have moved. It gets up to that time again if the upload may still be in the buffer
 // of a proxy, or in a send queue that the system does not show. c may be nil.
 func (c *Conn) Extend(deadline time.Time, patience time.Duration) time.Time {
+	return c.extend(deadline, patience, patience)
+}
+
+// extend is like Extend, and allows up to the time hidden for buffers that it cannot see.
+func (c *Conn) extend(deadline time.Time, patience, hidden time.Duration) time.Time {
 	if c == nil {
 		return deadline
 	}
@@ -88,7 +93,7 @@ func (c *Conn) Extend(deadline time.Time, patience time.Duration) time.Time {
 	if c.last.waiting >= minBacklog { // the bytes are stuck here, and not hidden
 		return deadline
 	}
-	return deadline.Add(min(max(c.arriveBy.Sub(deadline), 0), patience))
+	return deadline.Add(min(max(c.arriveBy.Sub(deadline), 0), hidden))
 }
 
 func later(a, b time.Time) time.Time {

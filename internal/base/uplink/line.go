@@ -18,17 +18,33 @@ func (l *Line) Use(c net.Conn) {
 	l.current.Store(watched)
 }
 
-// TimeLeft returns how much is left of a timeout that began at the given time, as Conn.Extend has it.
-func (l *Line) TimeLeft(began time.Time, timeout time.Duration) time.Duration {
-	return time.Until(l.current.Load().Extend(began.Add(timeout), timeout))
-}
-
 // WithTimeout is like context.WithTimeout, but an upload on the line extends the time. The context has no deadline.
 func (l *Line) WithTimeout(parent context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancelCause(context.WithValue(parent, lineKey{}, l))
+	return Limit{Line: l, Timeout: timeout}.Apply(parent)
+}
+
+// Limit is a timeout that an upload on a line extends, as Conn.Extend has it.
+type Limit struct {
+	Line    *Line
+	Timeout time.Duration
+	Strict  bool // allow no time for bytes that may be in a hidden buffer
+}
+
+// TimeLeft returns how much is left of the limit, if it began at the given time.
+func (l Limit) TimeLeft(began time.Time) time.Duration {
+	hidden := l.Timeout
+	if l.Strict {
+		hidden = 0
+	}
+	return time.Until(l.Line.current.Load().extend(began.Add(l.Timeout), l.Timeout, hidden))
+}
+
+// Apply returns a context that ends with the limit, which begins now.
+func (l Limit) Apply(parent context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(context.WithValue(parent, lineKey{}, l.Line))
 	began := time.Now()
-	timer := time.AfterFunc(timeout, func() {
-		for left := l.TimeLeft(began, timeout); left > 0; left = l.TimeLeft(began, timeout) {
+	timer := time.AfterFunc(l.Timeout, func() {
+		for left := l.TimeLeft(began); left > 0; left = l.TimeLeft(began) {
 			if clock.Sleep(ctx, left) != nil {
 				return
 			}

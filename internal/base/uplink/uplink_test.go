@@ -16,17 +16,20 @@ func TestOnlyAnUploadExtendsATimeout(t *testing.T) {
 		size, readBytes  int
 		pause            time.Duration // after each kilobyte
 		earliest, latest time.Duration
+		strict           bool
 	}{
-		"small":       {100, 100, 0, 30 * time.Second, 30 * time.Second},
-		"never read":  {500_000, 0, 0, 30 * time.Second, 30 * time.Second},
-		"cut halfway": {500_000, 250_000, 400 * time.Millisecond, 120 * time.Second, 131 * time.Second},
-		"slow":        {500_000, 500_000, 400 * time.Millisecond, 229 * time.Second, 261 * time.Second},
-		"in a proxy":  {500_000, 500_000, 0, time.Minute, time.Minute},
+		"small":        {100, 100, 0, 30 * time.Second, 30 * time.Second, false},
+		"never read":   {500_000, 0, 0, 30 * time.Second, 30 * time.Second, false},
+		"cut halfway":  {500_000, 250_000, 400 * time.Millisecond, 120 * time.Second, 131 * time.Second, false},
+		"slow":         {500_000, 500_000, 400 * time.Millisecond, 229 * time.Second, 261 * time.Second, false},
+		"in a proxy":   {500_000, 500_000, 0, time.Minute, time.Minute, false},
+		"strict":       {60_000, 60_000, 0, 30 * time.Second, 30 * time.Second, true},
+		"strict, slow": {500_000, 500_000, 400 * time.Millisecond, 229 * time.Second, 231 * time.Second, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			near, far := net.Pipe()
 			defer near.Close()
-			ctx, cancel := WithTimeout(t.Context(), 30*time.Second)
+			ctx, cancel := Limit{new(Line), 30 * time.Second, x.strict}.Apply(t.Context())
 			defer cancel()
 			c := Watch(near)
 			LineOf(ctx).Use(c)
