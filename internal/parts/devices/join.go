@@ -70,6 +70,8 @@ type rare struct {
 	address         string // identifies a device behind a gateway, whatever its name
 	hasAvailability bool   // its gateway says whether it is online
 
+	lastClient string // of its latest connection, if its session has another identifier
+
 	// See judge.Facts.
 	end             *cause.Cause // nil if the broker has forgotten it
 	findings        []judge.Finding

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/hidden"
-	"github.com/myelin-mqtt/myelin/internal/core/cause"
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/internal/core/recent"
 	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
@@ -51,16 +50,19 @@ func (a *API) addReports(r *roster, s *api.Server, reports []nodeReport, period 
 	for i, some := range breaks {
 		r.all[i].addBreaks(some)
 	}
+	var refusals []judge.Finding
 	for _, f := range findings {
 		switch {
 		case f.IsOfOwnClient() || (f.Trouble != judge.IsRefused && hidden.Get(s.Broker()).IsOwnClient(f.ClientID)):
 			r.findings = append(r.findings, f)
 		case f.Trouble == judge.IsRefused:
-			r.addRefusal(f, wanted[f.ClientID])
+			refusals = append(refusals, f)
 		case f.Connected || !a.isOfRemovedUser(&f):
 			wanted[f.ClientID] = r.addFinding(f, wanted[f.ClientID])
 		}
 	}
+	r.addRefusals(refusals, wanted)
+	r.endFailedHandshakes(hidden.Get(s.Broker()).LastClientWith)
 	slices.SortStableFunc(r.strangers, func(a, b judge.Finding) int { return b.Last.Compare(a.Last) })
 }
 
@@ -95,46 +97,4 @@ func (r *roster) addFinding(f judge.Finding, client int32) int32 {
 	x := r.all[device].more()
 	x.findings = append(x.findings, f)
 	return device
-}
-
-// addRefusal is like addFinding. A refused client that is no device stays a stranger.
-func (r *roster) addRefusal(f judge.Finding, client int32) {
-	if i := r.refusedDevice(&f, client); i >= 0 {
-		x := r.all[i].more()
-		x.findings = append(x.findings, f)
-	} else {
-		r.strangers = append(r.strangers, f)
-	}
-}
-
-// refusedDevice returns the index of the device that was refused, or -1 if the refused client is not a known device.
-func (r *roster) refusedDevice(f *judge.Finding, client int32) int32 {
-	i, stored := r.users[f.User]
-	if !stored || r.all[i].group {
-		i = client
-	}
-	if i < 0 {
-		return -1
-	}
-	e := &r.all[i]
-	isRival := f.Cause.Rival.User != "" && f.Cause.Rival.User == e.User
-	if isRival || (e.Connected && f.Last.Unix() > e.Since) { // another client uses the name of this device
-		return -1
-	}
-	return i
-}
-
-// addRefusalsAtHosts looks for watched devices that may be offline because their credentials are wrong. If the broker
-// has refused an unknown client from an offline device's last address, that refusal is linked to the device.
-func (r *roster) addRefusalsAtHosts() {
-	byHost := map[string][]judge.Finding{}
-	for _, f := range r.strangers {
-		host := cause.Host(f.Address)
-		byHost[host] = append(byHost[host], f)
-	}
-	for i := range r.all {
-		if e := &r.all[i]; e.probe != nil && e.told == judge.Offline && e.Address != "" {
-			e.more().atItsHost = judge.RefusedAt(byHost[cause.Host(e.Address)], e.Address, timeOf(e.lastSeen))
-		}
-	}
 }
