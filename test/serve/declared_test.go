@@ -6,11 +6,13 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/internal/parts/devices"
+	monitorpart "github.com/myelin-mqtt/myelin/internal/parts/monitor"
 )
 
 // declarer connects a new user who may declare anything.
@@ -174,4 +176,46 @@ func TestARuleSeesADeclaredValueAsThePageDoes(t *testing.T) {
 		return fmt.Sprint(len(d.Matches))
 	})
 	s.matches("hub", "Motion has been detected")
+}
+
+func TestTheFieldOfADeclaredValueIsItsPath(t *testing.T) {
+	s := startWithDevices(t, 1)
+	defer s.stop()
+	hub := s.declarer(0, "hub")
+	for name, x := range map[string][2]string{
+		"Air": {"a", "value_json.air.t / 10"}, "Sum": {"a", "value_json.x + value_json.y"}, "Whole": {"b", "value"},
+		"Wh": {"a", "value_json.e"}, "kWh": {"a", "value_json.e / 1000"}, "Power": {"status/switch:0", "value_json.apower"},
+	} {
+		const form = `{"dev": {"ids": "1", "name": "Attic"}, "name": %q, "uniq_id": %[1]q,
+			"stat_t": "devices/hub/%s", "val_tpl": "{{ %s }}"}`
+		s.send(hub, "homeassistant/sensor/"+name+"/config", fmt.Sprintf(form, name, x[0], x[1]), false)
+	}
+	s.declare(hub, "2", "Hall", `"p": "sensor", "name": "Level"`) // so that Attic is not the hub itself
+	s.send(hub, "devices/hub/Hall", "1", false)
+	s.send(hub, "devices/hub/a", `{"air": {"t": 315}, "x": 1, "y": 2, "e": 3000}`, false)
+	s.send(hub, "devices/hub/b", "7", false)
+	s.send(hub, "devices/hub/status/switch:0", `{"apower": 40}`, false)
+	keys := map[string]string{}
+	const want = "map[Air:air.t Power:switch:0.apower Sum:key Wh:key Whole: kWh:key]"
+	answers(s, "device-timeline", values{"device": "Attic", "all": true}, want, func(l devices.DeviceTimeline) string {
+		fields := map[string]string{}
+		for _, v := range l.Values {
+			keys[v.Name] = v.Key
+			fields[v.Name] = strings.Replace(v.Field, v.Key, "key", 1)
+		}
+		return fmt.Sprint(fields)
+	})
+	for _, value := range []string{keys["Air"], "switch:0.apower"} {
+		s.ctl("watch-device", values{"device": "Attic", "value": value, "above": "30", "interval": "1s"})
+	}
+	s.matches("Attic", "Air is 31.5, above 30", "Power is 40, above 30")
+	type rules struct{ Items []monitorpart.Concerned }
+	answers(s, "probes", values{}, "air.t", func(all rules) string {
+		for _, rule := range all.Items {
+			if len(rule.Matches) == 1 && rule.Matches[0].Key == keys["Air"] {
+				return rule.Matches[0].Field
+			}
+		}
+		return "no match"
+	})
 }

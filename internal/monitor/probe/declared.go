@@ -22,6 +22,8 @@ type Declarations interface {
 	Known(after uint64, wants func(field string) bool) (all []Known, revision uint64)
 	// TopicOf returns the topic of a field, which may have wildcards, or "" if the field is not declared.
 	TopicOf(field string) string
+	// PayloadField returns the field that users see for a declared value on a topic.
+	PayloadField(key, topic string) string
 	// Meaning returns what a text of a field stands for, such as open for on, or "".
 	Meaning(field, text string) string
 	// Pulse returns the time after which a field turns to another text without a message, or 0.

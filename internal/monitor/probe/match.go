@@ -32,12 +32,18 @@ type Match struct {
 	DeviceID string    `json:"device_id,omitempty"` // in the list of devices, if known
 	Topic    string    `json:"topic"`
 	Field    string    `json:"field,omitempty"`
+	Key      string    `json:"key,omitempty"` // of a declared value, see reading.DeclaredField
 	Value    string    `json:"value,omitempty"`
 	Words    string    `json:"words"` // such as "Temperature is -9.5 °C, above -15"
 	Since    time.Time `json:"since"`
 	Until    time.Time `json:"until,omitzero"` // set once the match has ended
 
 	noted time.Time // when the match was ended
+}
+
+// Quantity returns what the rule knows the value by.
+func (m Match) Quantity() reading.Quantity {
+	return reading.Quantity{Filter: reading.FilterOf(m.Topic), Field: cmp.Or(m.Key, m.Field)}
 }
 
 // String returns the device and the words.
@@ -141,7 +147,7 @@ func (r *Run) identifyDevices(ctx context.Context, t *deviceTable) {
 	for i := range r.Result.Finding.Matches {
 		m := &r.Result.Finding.Matches[i]
 		t.mu.Lock()
-		d := t.all[keyOf(reading.Quantity{Filter: reading.FilterOf(m.Topic), Field: m.Field})]
+		d := t.all[keyOf(m.Quantity())]
 		isNew := d != nil && !d.Value.identified
 		t.mu.Unlock()
 		if !isNew || m.DeviceID != "" {
@@ -180,7 +186,7 @@ func (p *Probe) listMatches(behind string, limit int, wanted func(*DeviceState) 
 
 func (p *Probe) matchOf(d *device) Match {
 	o := d.Value
-	return Match{
+	m := Match{
 		Device:   o.Device,
 		DeviceID: cmp.Or(p.deviceID, o.ID),
 		Topic:    o.Topic,
@@ -189,6 +195,11 @@ func (p *Probe) matchOf(d *device) Match {
 		Words:    p.badWords(o),
 		Since:    time.UnixMilli(d.Away).UTC(),
 	}
+	if p.declarations != nil && reading.IsDeclared(o.Field) {
+		m.Key = o.Field
+		m.Field = p.declarations.PayloadField(o.Field, o.Topic)
+	}
+	return m
 }
 
 // badWords says what is wrong with a value.

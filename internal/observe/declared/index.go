@@ -243,6 +243,23 @@ func (x *Index) Describe(r *reading.Reading) {
 	}
 }
 
+// PayloadField returns the field that a declared value on a topic would have without its declaration. It returns key,
+// the entity's Field, if the template reads no single path, or if another value of the device reads the same one.
+func (x *Index) PayloadField(key, name string) string {
+	e := x.fields[key]
+	if e == nil || !e.hasPath {
+		return key
+	}
+	isShared := slices.ContainsFunc(x.On(name), func(other *Entity) bool {
+		return other != e && other.hasPath && other.path == e.path && x.devices[other.declaration] == x.devices[e.declaration]
+	})
+	q, isValue := reading.QuantityOf(name, e.path)
+	if isShared || !isValue {
+		return key
+	}
+	return q.Field
+}
+
 // Replacing returns the entity that takes the place of an undeclared value, or nil. A guessed detector yields only to
 // its own sender, and only if that says what else the value is.
 func (x *Index) Replacing(r *reading.Reading, from current.Sender) *Entity {

@@ -45,6 +45,10 @@ func (a ruleDeclarations) TopicOf(field string) string {
 	return ""
 }
 
+func (a ruleDeclarations) PayloadField(key, topic string) string {
+	return a.values.index().PayloadField(key, topic)
+}
+
 func (a ruleDeclarations) Meaning(field, text string) string {
 	if e := a.values.index().Entity(field); e != nil {
 		return e.Meaning(text)

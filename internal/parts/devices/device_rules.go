@@ -133,13 +133,13 @@ func covers(p monitor.StoredProbe, v DeviceSeries) bool {
 	case !topic.Match(p.Subscribe, v.Topic) && p.Subscribe != v.Filter:
 		return false
 	case isForAll(p, probe.IsAlarm):
-		return reading.Quantity{Filter: v.Filter, Field: v.Field}.IsDetector()
+		return v.quantity().IsDetector()
 	case isForAll(p, probe.IsLowBattery):
-		return reading.Quantity{Filter: v.Filter, Field: v.Field}.IsBattery()
+		return v.quantity().IsBattery()
 	case len(p.Field) == 0:
 		return v.Path == ""
 	}
-	return probe.NamesField(p.Field, v.Field, v.Path)
+	return slices.Contains(p.Field, v.Key) || probe.NamesField(p.Field, v.Field, v.Path)
 }
 
 // isInNetworkOf reports whether p is a rule for all detectors or batteries that covers a gateway's network, or a Zigbee

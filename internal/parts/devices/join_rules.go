@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
-	"github.com/myelin-mqtt/myelin/internal/base/reading"
 	"github.com/myelin-mqtt/myelin/internal/core/cause"
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
@@ -49,7 +48,7 @@ func (a *API) addMatches(ctx context.Context, r *roster, b *broker.Broker) {
 	senders := a.joined.matchSenders.find(ctx, b, a.recorded(), topics)
 	for _, rule := range rules {
 		for _, x := range rule.Matches {
-			i := r.declaredAt(x.Field)
+			i := r.declaredAt(x.Quantity().Field)
 			switch kind, name, _ := strings.Cut(rule.DeviceID, ":"); {
 			case i >= 0:
 			case rule.DeviceID != "":
@@ -72,7 +71,7 @@ func (x *rare) addMatch(rule *monitor.RuleState, m *probe.Match) {
 		Trouble: judge.MatchesRule, Topic: m.Topic, Count: 1, Since: m.Since.UTC(), Last: m.Since.UTC(), Probe: rule.Probe,
 		Condition: rule.Condition, Warning: rule.Severity == "warning", Found: cause.Words{Seen: m.Words},
 	}
-	hazard := reading.Quantity{Filter: reading.FilterOf(m.Topic), Field: m.Field}.Hazard()
+	hazard := m.Quantity().Hazard()
 	i := slices.IndexFunc(x.findings, func(a judge.Finding) bool {
 		return a.Trouble == judge.HasAlarm && a.Topic == m.Topic && a.Hazard == hazard
 	})
@@ -119,7 +118,7 @@ func (a *API) idAt(ctx context.Context, s *api.Server, m *probe.Match) string {
 	if err != nil { // the monitor is stopping
 		return ""
 	}
-	if i := r.declaredAt(m.Field); i >= 0 {
+	if i := r.declaredAt(m.Quantity().Field); i >= 0 {
 		return r.all[i].id()
 	}
 	name := m.Device

@@ -111,8 +111,8 @@ func (a *API) coverValue(ctx context.Context, s *api.Server, p *monitorpart.Prob
 	}
 	p.Name = fmt.Sprintf("%s: %s %s", cmp.Or(in.Filter, e.name), v.Name, conditionOf(p.Above != "", p.Below != "", p.Is != ""))
 	p.Subscribe = cmp.Or(in.Filter, v.Filter)
-	if v.Field != "" {
-		p.Field = []string{v.Field}
+	if field := v.quantity().Field; field != "" {
+		p.Field = []string{field}
 	}
 	if in.Filter == "" {
 		p.Device = e.id()
@@ -135,6 +135,11 @@ func (a *API) valueForRule(shown []DeviceSeries, x *subject, in *watchIn) (Devic
 	if err != nil {
 		if other, missing := findValue(x.ranked(undeclared(x.selection())), x.name, in.Value); missing == nil {
 			return other, nil
+		}
+		// The undeclared values of a device behind a gateway belong to the gateway.
+		if same := slices.DeleteFunc(slices.Clone(shown), func(s DeviceSeries) bool { return s.Field != in.Value }); len(same) == 1 {
+			v = same[0]
+			err = nil
 		}
 	}
 	if v.entity == nil || in.Filter == "" {
@@ -174,12 +179,12 @@ func coverDeclared(p *monitorpart.ProbeParams, v *DeviceSeries) error {
 	return api.BadRequest("is: "+fault.Quote(v.Name)+" is either on or off", "it is "+v.Value+" now")
 }
 
-// findValue returns the value of a device that has the given name, field or path.
+// findValue returns the value of a device that has the given name, path, or field of its quantity.
 func findValue(all []DeviceSeries, device, name string) (DeviceSeries, error) {
 	if i := slices.IndexFunc(all, func(v DeviceSeries) bool { return v.Name == name }); i >= 0 {
 		return all[i], nil
 	}
-	found := slices.DeleteFunc(slices.Clone(all), func(v DeviceSeries) bool { return v.Field != name && v.Path != name })
+	found := slices.DeleteFunc(slices.Clone(all), func(v DeviceSeries) bool { return v.quantity().Field != name && v.Path != name })
 	names := func(some []DeviceSeries) string {
 		const named = 30
 		return probe.List(some, named, func(v DeviceSeries) string { return phrase.ShellWord(v.Name) })

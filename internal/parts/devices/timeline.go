@@ -92,12 +92,12 @@ func (a *API) newChart(x *subject, values []DeviceSeries, period time.Duration) 
 	for i, s := range x.ranked(slices.Clone(values)) {
 		inTable[s.Filter] = true
 		if i < maxCharts {
-			c.series[reading.Quantity{Filter: s.Filter, Field: s.Field}] = nil
+			c.series[s.quantity()] = nil
 		}
 	}
 	rest = []DeviceSeries{}
 	for _, s := range values {
-		q := reading.Quantity{Filter: s.Filter, Field: s.Field}
+		q := s.quantity()
 		if _, isCharted := c.series[q]; isCharted {
 			c.series[q] = &s
 		} else {

@@ -26,7 +26,8 @@ type DeviceValue struct {
 
 	Path   string `json:"path,omitempty" show:"json" doc:"Where the payload on this topic has the value."`
 	Filter string `json:"filter" show:"json" doc:"For a rule: matches all topics on which the device reports the value."`
-	Field  string `json:"field,omitempty" show:"json" doc:"For a rule: the path without a vendor's envelope, or the key of a declared value. Absent if the value is the whole payload."`
+	Field  string `json:"field,omitempty" show:"json" doc:"For a rule: the path without a vendor's envelope. Absent if the value is the whole payload. A discovered value without a unique path has its key here."`
+	Key    string `json:"key,omitempty" show:"json" doc:"Identifies a discovered value. A rule with this as its field compares the result of the template."`
 
 	Unit    string `json:"unit,omitempty" show:"json" doc:"Only if a declaration, the payload or the list of zigbee2mqtt states it, or if it is fixed in Tasmota or Shelly."`
 	Meaning string `json:"meaning,omitempty" show:"json" doc:"What the value stands for, such as closed for true."`
@@ -42,6 +43,11 @@ func (v DeviceValue) InWords() any { return v.spelledOut() }
 func (s DeviceSeries) InWords() any {
 	s.DeviceValue = s.spelledOut()
 	return s
+}
+
+// quantity returns what the table of current values and the rules know the value by.
+func (v DeviceValue) quantity() reading.Quantity {
+	return reading.Quantity{Filter: v.Filter, Field: cmp.Or(v.Key, v.Field)}
 }
 
 func (v DeviceValue) spelledOut() DeviceValue {

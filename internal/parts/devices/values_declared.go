@@ -49,10 +49,26 @@ func (x *subject) combine(sent []current.Value, values declared.Values) []Device
 	}
 	for _, e := range x.declared().entities {
 		if v := values[e.Field]; v != nil {
-			all = append(all, declaredSeries(v, e, values))
+			s := declaredSeries(v, e, values)
+			s.Field = x.declarations.PayloadField(s.Key, s.Topic)
+			all = append(all, s)
 		}
 	}
+	keepFieldsUnique(all)
 	return all
+}
+
+// keepFieldsUnique gives a declared value its key as the field, if another value has the same filter and field.
+func keepFieldsUnique(all []DeviceSeries) {
+	uses := map[reading.Quantity]int{}
+	for _, s := range all {
+		uses[reading.Quantity{Filter: s.Filter, Field: s.Field}]++
+	}
+	for i, s := range all {
+		if uses[reading.Quantity{Filter: s.Filter, Field: s.Field}] > 1 {
+			all[i].Field = s.quantity().Field
+		}
+	}
 }
 
 // valuesIn returns the values in one message of the device.
@@ -79,6 +95,7 @@ func (x *subject) readDeclared(m current.Message, wants func(field string) bool)
 func declaredSeries(v *current.Value, e *declared.Entity, values declared.Values) DeviceSeries {
 	s := newSeries(v)
 	s.entity = e
+	s.Key = e.Field
 	s.Name = e.Name
 	if e.HasEnded(v.At) && !v.Raw && !s.Alarm && !s.Low { // an owner who looks later must still see an alarm
 		s.Value = declared.Off

@@ -96,7 +96,7 @@ func (e *entry) ranked(all []DeviceSeries) []DeviceSeries {
 		if a.entity != nil && b.entity != nil && a.rank == b.rank && a.Filter == b.Filter {
 			return cmp.Compare(a.Name, b.Name)
 		}
-		return cmp.Or(a.rank-b.rank, cmp.Compare(a.Filter, b.Filter), cmp.Compare(a.Field, b.Field))
+		return cmp.Or(a.rank-b.rank, cmp.Compare(a.Filter, b.Filter), cmp.Compare(a.quantity().Field, b.quantity().Field))
 	})
 	return all
 }

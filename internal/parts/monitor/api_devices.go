@@ -102,7 +102,7 @@ func (a *API) forgetDevice(_ context.Context, m Monitoring, in *forgetDeviceIn) 
 	for _, rule := range m.Monitor.Rules() {
 		for _, x := range rule.Matches {
 			if rule.Probe == in.Probe && x.Device == in.Device && a.ForgetAlarm != nil {
-				a.ForgetAlarm(rule.Target, x.Topic, x.Field)
+				a.ForgetAlarm(rule.Target, x.Topic, x.Quantity().Field)
 			}
 		}
 	}

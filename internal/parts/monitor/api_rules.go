@@ -16,6 +16,7 @@ type MatchInfo struct {
 	DeviceID string    `json:"device_id,omitempty" doc:"Its ID in the list of devices, if known."`
 	Topic    string    `json:"topic"`
 	Field    string    `json:"field,omitempty" doc:"Absent: the value is the whole payload."`
+	Key      string    `json:"key,omitempty" doc:"Identifies a discovered value."`
 	Value    string    `json:"value,omitempty"`
 	Words    string    `json:"words" doc:"The value and the limit, as a sentence."`
 	Since    time.Time `json:"since"`
@@ -32,7 +33,7 @@ type Concerned struct {
 func concerned(id string, devices int, matches []probe.Match) Concerned {
 	c := Concerned{DeviceID: id, Matching: devices}
 	for _, m := range matches {
-		c.Matches = append(c.Matches, MatchInfo{m.Device, m.DeviceID, m.Topic, m.Field, m.Value, m.Words, m.Since})
+		c.Matches = append(c.Matches, MatchInfo{m.Device, m.DeviceID, m.Topic, m.Field, m.Key, m.Value, m.Words, m.Since})
 	}
 	if id == "" && devices == 1 && len(matches) > 0 {
 		c.DeviceID = matches[0].DeviceID

@@ -63,7 +63,10 @@ function charts(it, timeline, page) {
     const value = valueText(series)
     return h(
       'div.value',
-      { key: JSON.stringify([series.filter, series.field]), class: series.alarm ? 'alarm' : '' },
+      {
+        key: JSON.stringify([series.filter, series.key ?? series.field]),
+        class: series.alarm ? 'alarm' : '',
+      },
       h(
         'p',
         h(

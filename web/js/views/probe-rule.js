@@ -58,7 +58,7 @@ export function rule(it, problem, stored, page) {
       h('h2', 'Alerts'),
       plainTable(problem.matches, (match) =>
         tableRow(
-          { key: JSON.stringify([match.topic, match.field]) },
+          { key: JSON.stringify([match.topic, match.key ?? match.field]) },
           [mark(stateOf('alert', problem.severity)), matchText(match, page)],
           h('td.number', age(match.since, page.now)),
           h('td.number', forgetMatch(it.probe, match.device, page)),
