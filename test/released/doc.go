@@ -8,6 +8,19 @@
 // and TestReleasedMetrics in test/parts. No name is ever removed from these lists. A renamed thing keeps its old name
 // as an alias.
 //
+// # Behaviour
+//
+// TestScene runs a small home with discovery, a refused client, an alert, a bridge, a webhook and a restart. From
+// 47cac47c on, testdata/COMMIT/scene.json has what that release answered to the read-only commands of `myelin ctl`,
+// and what the subscribers and the webhook received. Today's program must give the same, apart from new fields, new
+// settings and the order of rows with different keys. scene_differences_test.go lists each intended difference with
+// its reason and its line in the upgrade guide.
+//
+// The flag -scene checks another program instead of today's. After a change to the scene or its questions, record
+// each release again:
+//
+//	MYELINTEST_LONG=1 go test ./test/released -run 'TestScene$' -record /path/to/myelin
+//
 // # Data
 //
 // The archives in testdata/COMMIT have files that the program of that commit wrote: as a broker, as three nodes of a

@@ -24,7 +24,7 @@ import (
 	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
-var record = flag.String("record", "", "`program` of a release, which writes the archives that are missing in testdata")
+var record = flag.String("record", "", "`program` of a release, which records the scene and the archives that are missing in testdata")
 
 // asProgram is the variable of the environment that turns the test binary into today's program.
 const asProgram = "RELEASED_AS_PROGRAM"
@@ -113,7 +113,7 @@ func (s *site) run(args ...string) string {
 func (s *site) ctlAt(data string, args ...string) (string, error) {
 	var out, said strings.Builder
 	var err error
-	if s.program == *record {
+	if s.program == *record || s.program == *sceneProgram {
 		cmd := s.command(slices.Concat([]string{"ctl"}, args, []string{"--data", data})...)
 		cmd.Stdout, cmd.Stderr = &out, &said
 		err = cmd.Run()

@@ -1,0 +1,138 @@
+//go:build unix
+
+package released
+
+import (
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// difference is an intended change of behaviour.
+type difference struct {
+	release string   // the last one with the old behaviour
+	only    bool     // earlier releases behaved as today's program does
+	reason  string   // why it is worth the change
+	guide   string   // words of its line in the upgrade guide, in the section of that release
+	changes []string // as TestScene reports them; … stands for any text
+}
+
+var intendedDifferences = []difference{
+	{
+		release: "47cac47c",
+		reason:  "a value has the name and unit that its owner knows from Home Assistant",
+		guide:   "takes its `name` and `unit` from the discovery message",
+		changes: []string{
+			"device …[porch/state temperature].name was 'temperature', is 'Outside'",
+			"device list --values: [porch].latest[porch/state temperature].unit was nothing, is '°C'",
+			"device show porch: [porch].rules[frost].value was 'temperature', is 'Outside'",
+		},
+	},
+	{
+		release: "47cac47c",
+		reason:  "each sensor behind a gateway needs its own state and alerts",
+		guide:   "Their values have moved from the gateway's row",
+		changes: []string{
+			"device list --values: [Attic] was nothing, is a row",
+			"device list --values: [Cellar] was nothing, is a row",
+			"device list --values: [radio].children was nothing, is 2",
+			"device list --values: [radio].children_online was nothing, is 2",
+			"device list --values: [radio].latest[] was a list, is nothing",
+			"device list --values: [radio].latest[radio/… humidity] was a row, is nothing",
+			"device timeline radio --all: [#1].total was 2, is 0",
+			"device timeline radio --all: [#1].values[radio/… humidity] was a row, is nothing",
+		},
+	},
+	{
+		release: "47cac47c",
+		reason:  "one list shows everything that needs attention",
+		guide:   "must expect the kinds `alarm`, `value`",
+		changes: []string{"client trouble: [value] was nothing, is a row"},
+	},
+	{
+		release: "47cac47c",
+		reason:  "an alert on a value links to a device, also if no local client sends that value",
+		guide:   "a row `heard:NAME`",
+		changes: []string{"device list --values: [garden/tank] was nothing, is a row"},
+	},
+	{
+		release: "68741329",
+		reason:  "a refusal is explained in the same words, whether or not another client of its user has logged in",
+		guide:   "its `text` now begins with the cause",
+		changes: []string{
+			"why --client backup: [#1].reasons[#1].text was 'it cannot connect from …', " +
+				`is 'wrong user name or password; it cannot connect from ADDRESS, as the user "scripts" (wrong password)'`,
+		},
+	},
+	{
+		release: "68741329",
+		only:    true,
+		reason:  "scripts select a value by its path in the payload",
+		guide:   "is its path in the payload again",
+		changes: []string{
+			"device …[porch/state temperature].field was '*value:…', is 'temperature'",
+			"device list --values: …[radio/… humidity].field was '*value:…', is 'humidity'",
+		},
+	},
+	{
+		release: "68741329",
+		only:    true,
+		reason:  "a command that was given once must arrive once",
+		guide:   "no longer repeats unchanged retained messages",
+		changes: []string{
+			"message export garden/gate --format jsonl: [garden/gate#2] was a row, is nothing",
+			"received: [display garden/gate#2] was a row, is nothing",
+			"received: [webhook /garden%2Fgate#2] was a row, is nothing",
+		},
+	},
+	{
+		release: "68741329",
+		only:    true,
+		reason:  "the login of one client does not fix the password of another",
+		guide:   "keeps listing a refused client",
+		changes: []string{"client trouble: [refused] was nothing, is a row"},
+	},
+}
+
+// newSetting is a change that needs no reason, like a new field.
+const newSetting = "broker config: […] was nothing, is a row"
+
+// findIntended looks for a change since a release in intendedDifferences. The key is its release and its pattern.
+func findIntended(release, change string) (key string, ok bool) {
+	for _, d := range intendedDifferences {
+		earlier := slices.Index(releases, release) < slices.Index(releases, d.release)
+		applies := release == d.release || (earlier && !d.only)
+		for _, pattern := range d.changes {
+			if applies && matchesChange(pattern, change) {
+				return d.release + pattern, true
+			}
+		}
+	}
+	return "", false
+}
+
+func matchesChange(pattern, change string) bool {
+	return regexp.MustCompile("(?s)^" + strings.ReplaceAll(regexp.QuoteMeta(pattern), "…", ".*") + "$").MatchString(change)
+}
+
+// TestSceneDifferencesAreInGuide checks that each intended difference has its line in the upgrade guide.
+func TestSceneDifferencesAreInGuide(t *testing.T) {
+	text, err := os.ReadFile("../../docs/reference/upgrade.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, d := range intendedDifferences {
+		row := regexp.MustCompile(`\| ([^|]+) \| ` + d.release + ` \|`).FindStringSubmatch(string(text))
+		if row == nil {
+			t.Fatalf("the table of the upgrade guide lacks %s", d.release)
+		}
+		heading := "## From " + row[1] + " or earlier"
+		_, section, _ := strings.Cut(string(text), heading)
+		section, _, _ = strings.Cut(section, "\n## ")
+		if d.reason == "" || d.guide == "" || !strings.Contains(section, d.guide) {
+			t.Errorf("%q: want a reason, and the words %q below %q in the upgrade guide", d.changes, d.guide, heading)
+		}
+	}
+}

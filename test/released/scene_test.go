@@ -1,0 +1,153 @@
+//go:build unix
+
+package released
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/test/need"
+	"github.com/myelin-mqtt/myelin/test/wait"
+)
+
+var sceneProgram = flag.String("scene", "", "`program` that TestScene checks instead of today's")
+
+// sceneReleases have a recording of the scene.
+var sceneReleases = releases[slices.Index(releases, "47cac47c"):]
+
+// recording holds the answers of a release, by act and question.
+type recording map[string]map[string]facts
+
+func recordingFile(release string) string { return filepath.Join("testdata", release, "scene.json") }
+
+// receivedQuestion asks what the subscribers and the webhook have received.
+const receivedQuestion = "received"
+
+func allQuestions() []string {
+	return append(slices.Sorted(maps.Keys(sceneQuestions)), receivedQuestion)
+}
+
+// TestScene checks that today's program behaves in a small home as the releases did.
+func TestScene(t *testing.T) {
+	need.Long(t)
+	t.Parallel()
+	if *record != "" {
+		recordScene(&site{T: t, program: *record, dir: t.TempDir()})
+		return
+	}
+	today, err := os.Executable()
+	at := &site{T: t, program: cmp.Or(*sceneProgram, today), dir: t.TempDir()}
+	at.must(err)
+	c := comparison{recordings: map[string]recording{}, occurred: map[string]bool{}}
+	for _, release := range sceneReleases {
+		text, err := os.ReadFile(recordingFile(release))
+		at.must(err)
+		var r recording
+		at.must(json.Unmarshal(text, &r))
+		c.recordings[release] = r
+	}
+	playScene(at, c.inspect)
+	for _, d := range intendedDifferences {
+		for _, pattern := range d.changes {
+			if !c.occurred[d.release+pattern] {
+				t.Errorf("the intended difference from %s no longer occurs: %s", d.release, pattern)
+			}
+		}
+	}
+}
+
+// comparison compares a run of the scene with the recordings.
+type comparison struct {
+	recordings map[string]recording // by release
+	occurred   map[string]bool      // the intended differences, by release and pattern
+}
+
+// inspect repeats each question until its answer is as recorded, because many answers are updated in the background.
+func (c comparison) inspect(s *scene, act string) {
+	open := allQuestions()
+	err := wait.Poll(wait.Patience, func() (all error) {
+		open = slices.DeleteFunc(open, func(question string) bool {
+			err := c.check(s, act, question)
+			all = errors.Join(all, err)
+			return err == nil
+		})
+		return all
+	})
+	if err != nil {
+		s.Errorf("%s the restart, there are changes that intendedDifferences does not list:\n%v", act, err)
+	}
+}
+
+func (c comparison) check(s *scene, act, question string) error {
+	got, err := s.ask(question)
+	if err != nil {
+		return err
+	}
+	var unintended []error
+	for _, release := range sceneReleases {
+		old, recorded := c.recordings[release][act][question]
+		if !recorded {
+			s.Fatalf("the recording of %s lacks %q: record it again", release, question)
+		}
+		for _, change := range got.changesSince(old) {
+			change = strings.TrimSuffix(question, " --json") + ": " + change
+			if key, ok := findIntended(release, change); ok {
+				c.occurred[key] = true
+			} else if !matchesChange(newSetting, change) {
+				unintended = append(unintended, fmt.Errorf("since %s: %s", release, change))
+			}
+		}
+	}
+	return errors.Join(unintended...)
+}
+
+func (s *scene) ask(question string) (facts, error) {
+	if question == receivedQuestion {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return parseFacts(s.received.String(), nil)
+	}
+	out, err := s.home.tryCtl(strings.Fields(question)...)
+	if err != nil {
+		return nil, err
+	}
+	return parseFacts(out, strings.Fields(variableFields+" "+sceneQuestions[question]))
+}
+
+// recordScene writes the recording of the release whose program the site has.
+func recordScene(at *site) {
+	version := at.run("version")
+	i := slices.IndexFunc(sceneReleases, func(release string) bool { return strings.Contains(version, release) })
+	if i < 0 {
+		at.Fatalf("got the version %q, want one of the commits %s", version, sceneReleases)
+	}
+	r := recording{}
+	playScene(at, func(s *scene, act string) {
+		wait.Until(s.T, "answers that no longer change", func() bool {
+			time.Sleep(6 * time.Second) // two rounds outlast the interval of the probes
+			previous := r[act]
+			r[act] = map[string]facts{}
+			for _, question := range allQuestions() {
+				answer, err := s.ask(question)
+				s.must(err)
+				r[act][question] = answer
+			}
+			return reflect.DeepEqual(previous, r[act])
+		})
+	})
+	text, err := json.MarshalIndent(r, "", "\t")
+	at.must(err)
+	at.must(os.MkdirAll(filepath.Dir(recordingFile(sceneReleases[i])), 0o755))
+	at.must(os.WriteFile(recordingFile(sceneReleases[i]), append(text, '\n'), 0o644))
+}
