@@ -3,6 +3,7 @@ package certs
 import (
 	"context"
 	"crypto/tls"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -37,6 +38,8 @@ func openACMECache(o ACMEOptions) *acmeCache {
 func (c *acmeCache) Get(ctx context.Context, name string) ([]byte, error) {
 	data, lacksDirectory, err := c.load(ctx, name)
 	if lacksDirectory {
+		c.o.Logger.Info("the stored certificate is assumed to come from acme.directory", "domain", name,
+			"hint", "if you have changed the CA, delete "+filepath.Join(c.o.Cache, name)+" and restart")
 		c.saveDirectory(ctx, name)
 	}
 	return data, err
