@@ -234,7 +234,7 @@ func (f *flow) onSent(t *transfer, qos packet.QoS) {
 	}
 	t.sent = true
 	t.alone = f.cautious > 0
-	t.answer = awaited{pings: f.to.pings}
+	t.answer = awaited{pings: f.to.pings, asked: f.link.echoes.clock}
 	f.unanswered[t.ID] = t
 }
 
@@ -326,7 +326,7 @@ func (f *flow) onRelease(id uint16) {
 		return
 	}
 	f.to.ack(packet.PUBREL, id)
-	f.released[id] = &awaited{pings: f.to.pings}
+	f.released[id] = &awaited{pings: f.to.pings, asked: f.link.echoes.clock}
 }
 
 func (f *flow) onComplete(id uint16) {

@@ -333,7 +333,7 @@ func exchange(ctx context.Context, out, in *flow) error {
 			if out.link.conflicts.hasEnded() {
 				out.link.conflicts = nil
 			}
-			out.link.echoes.expire(out.link.pause, len(out.unanswered)+len(out.incomplete)+len(in.queue) > 0)
+			out.link.echoes.expire(out.link.pause, out.isStalled() || in.isStalled() || in.paused)
 			err = cmp.Or(remote.keepAlive(), local.keepAlive(), out.check(), in.check(), in.askAgain(out))
 		}
 	}

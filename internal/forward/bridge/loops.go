@@ -16,7 +16,7 @@ const (
 	// loopWindow is how long the bridge expects an echo, and the period over which it counts identical messages.
 	loopWindow = 10 * time.Second
 	maxRepeats = 100
-	// maxEchoes is the number of expected echoes above which they expire even on a busy connection.
+	// maxEchoes is the number of expected echoes above which they expire even on a stalled connection.
 	maxEchoes = 1 << 14
 )
 
@@ -95,10 +95,27 @@ func (e *echoes) take(h uint64) bool {
 	return true
 }
 
-// expire advances the clock, and forgets overdue echoes. The clock stops while messages are unacknowledged, because
-// whatever delays them also delays the echoes.
-func (e *echoes) expire(elapsed time.Duration, hasUnacknowledged bool) {
-	if hasUnacknowledged && e.count <= maxEchoes {
+// isStalled reports whether an acknowledgement has been missing for half of loopWindow. On a healthy stream some
+// message is always unacknowledged, but an echo that never comes must expire, or it would hide a real message.
+func (f *flow) isStalled() bool {
+	limit := f.link.echoes.clock - loopWindow/2
+	for _, t := range f.unanswered {
+		if t.answer.asked <= limit {
+			return true
+		}
+	}
+	for _, a := range f.released {
+		if a.asked <= limit {
+			return true
+		}
+	}
+	return false
+}
+
+// expire advances the clock, and forgets overdue echoes. The clock stops while the connection is stalled, because
+// whatever delays the acknowledgements also delays the echoes.
+func (e *echoes) expire(elapsed time.Duration, isStalled bool) {
+	if isStalled && e.count <= maxEchoes {
 		return
 	}
 	e.clock += elapsed

@@ -3,6 +3,8 @@ package bridge
 import (
 	"testing"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/packet"
 )
 
 func TestEchoesDoNotAgeWhileMessagesAreUnacknowledged(t *testing.T) {
@@ -28,5 +30,25 @@ func TestMissingEchoesDoNotPileUpOnABusyConnection(t *testing.T) {
 	e.expire(2*loopWindow, true)
 	if len(e.sent) != 0 || e.count != 0 {
 		t.Errorf("got %d hashes and %d echoes, want none", len(e.sent), e.count)
+	}
+}
+
+func TestOnlyAStalledStreamKeepsEchoes(t *testing.T) {
+	const publish, puback = "\x32\x06\x00\x01t\x00\x07\x00", "\x40\x02\x00\x07"
+	for _, isHealthy := range []bool{true, false} {
+		out, in := newFlows(t, packet.Connack{})
+		e := &out.link.echoes
+		e.expect(1)
+		check(t, feed(publish, out, in))
+		for range 40 {
+			e.expire(time.Second, out.isStalled())
+			if isHealthy {
+				check(t, feed(puback, in, out))
+				check(t, feed(publish, out, in))
+			}
+		}
+		if isKept := e.take(1); isKept == isHealthy {
+			t.Errorf("healthy: %v; got that the echo is still expected: %v", isHealthy, isKept)
+		}
 	}
 }

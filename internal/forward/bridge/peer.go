@@ -288,8 +288,9 @@ func (p *peer) ping() {
 
 // awaited tracks an acknowledgement that a broker has yet to send.
 type awaited struct {
-	pings   int       // peer.pings when the question was sent
-	reached time.Time // when a later PINGREQ was found answered
+	pings   int           // peer.pings when the question was sent
+	reached time.Time     // when a later PINGREQ was found answered
+	asked   time.Duration // echoes.clock when the question was sent
 }
 
 // withholds reports whether the acknowledgement a is overdue by one and a half keep alive intervals. The time starts
