@@ -80,6 +80,9 @@ func (b *batcher) rehearse(ctx context.Context, m *Message) {
 // refused records that h was refused when written alone, and sets it aside if there is enough evidence against it.
 func (b *batcher) refused(ctx context.Context, h *held, why error) {
 	atFault := b.blame.refused(b.batch, h, why, time.Now())
+	if h.strikes > 0 {
+		b.outages.noteStrike(why, time.Now())
+	}
 	if !atFault {
 		return
 	}

@@ -45,7 +45,10 @@ func (q *Queue) WaitsAfter(err error) bool { return q.batching.outages.waitLeft(
 // outages holds the Transient errors that have not passed yet, by their codes.
 type outages map[string]outage
 
-type outage struct{ first, last time.Time }
+type outage struct {
+	first, last time.Time // of the errors
+	blamed      time.Time // when the error last hit a message that has a strike
+}
 
 // expire forgets the outages that have not shown for outageGap.
 func (o outages) expire(now time.Time) {
@@ -56,11 +59,15 @@ func (o outages) expire(now time.Time) {
 	}
 }
 
-// note records the result of a write that begins with h. An outage ends when a write that it has hit succeeds.
+// note records the result of a write that begins with h. An outage ends when a write that it has hit succeeds. While
+// certain messages are known to cause the error, only one of these can end it; otherwise each stray error with the
+// same code would cost another wait.
 func (o outages) note(h *held, err error, now time.Time) {
 	if err == nil {
 		for _, code := range h.outages {
-			delete(o, code)
+			if h.strikes > 0 || now.Sub(o[code].blamed) > outageGap {
+				delete(o, code)
+			}
 		}
 		return
 	}
@@ -76,6 +83,15 @@ func (o outages) note(h *held, err error, now time.Time) {
 	o[t.code] = x
 	if !slices.Contains(h.outages, t.code) {
 		h.outages = append(h.outages, t.code)
+	}
+}
+
+// noteStrike records that err has hit a message that fails while others get through.
+func (o outages) noteStrike(err error, now time.Time) {
+	if t, ok := errors.AsType[transient](err); ok {
+		x := o[t.code]
+		x.blamed = now
+		o[t.code] = x
 	}
 }
 

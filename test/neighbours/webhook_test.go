@@ -127,6 +127,24 @@ func TestOneURLKeepsFailing(t *testing.T) {
 	}
 }
 
+func TestStrayErrorsBesideABadDevice(t *testing.T) {
+	good := 0
+	withHook(t, oneURL, func(_ *hook, _, body string) int {
+		if body[0] == 'a' {
+			good++
+		}
+		return failsIf(body[0] == 'b' || good%25 == 0, http.StatusInternalServerError)
+	}, func(h *hook) {
+		for range 60 {
+			h.publish("b", "bad")
+			h.stream(10, "a", "a")
+		}
+		if s := h.set.Statuses()[0]; s.Backlog > 5 || s.Rejected > 60 {
+			h.t.Errorf("got %+v, want that the sink keeps up, and sets only the bad messages aside", s)
+		}
+	})
+}
+
 func TestBackendRestartsBesideAnExhaustedURL(t *testing.T) {
 	withHook(t, urlPerDevice, func(h *hook, device, _ string) int {
 		if device == "c" {
