@@ -8,8 +8,8 @@ import (
 )
 
 // After a failed request, a connection uses its last answers for one cache time, and then asks again. Only its own
-// requests count: a failure about another client must not restore a withdrawn right. One failure covers all of its
-// answers, or a hung service would stall a gateway once for each topic.
+// requests count: a failure about another client must not restore a withdrawn right. ServiceDown covers all of its
+// answers, or a hung service would stall a gateway once for each topic. ServiceError covers only its own question.
 
 // Failure is a kind of failed request after which a connection uses its last answers.
 type Failure byte

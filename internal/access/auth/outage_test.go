@@ -165,6 +165,18 @@ func TestLastAnswersOutlastFiveMinutesOfServerErrors(t *testing.T) {
 	})
 }
 
+func TestAServerErrorProlongsOnlyItsOwnQuestion(t *testing.T) {
+	withOutage(t, time.Minute, func(_ *testing.T, x *outage) {
+		x.expect("state", broker.Allow)
+		x.expect("door", broker.Allow)
+		time.Sleep(time.Minute)
+		x.status.Store(500)
+		x.expect("state", broker.Allow)
+		x.status.Store(200)
+		x.expect("door", broker.Deny)
+	})
+}
+
 func TestOneFailureCoversAllTopicsOfAGateway(t *testing.T) {
 	withOutage(t, time.Minute, func(t *testing.T, x *outage) {
 		for _, status := range []int32{204, 504} {
