@@ -68,6 +68,9 @@ func writeDiscovery(s *site) {
 
 func checkDiscovery(s *site) {
 	b := s.serveDiscovery()
+	for question, answer := range b.notes.Answers { // 68741329 had the key of a match in its field; see the upgrade guide
+		b.notes.Answers[question] = strings.Replace(answer, `"field":"*value:`, `"field":"t","key":"*value:`, 1)
+	}
 	b.checkAnswers(discoveryQuestions)
 	checkImportedUsers(b)
 	b.awaitAnswer(`"device":"hub/Attic"`, "devices", "--probe", "device declared:hub/Attic")

@@ -88,8 +88,8 @@ func TestACMEUsesACertificateBeforeItLogsOrAsksForTheNext(t *testing.T) {
 	}
 	cacheCertificate(t, cache, domain) // so that fetch finds a new certificate without the authority
 	issuer.life = t.Context()
-	if all := issuer.fetch(); all || !slices.Equal(inUse, []bool{true, true}) {
-		t.Errorf("got all certificates: %t, and in use at each log line: %v; want false and [true true]", all, inUse)
+	if all := issuer.fetch(); all || !slices.Equal(inUse, []bool{true, true, true}) {
+		t.Errorf("got all certificates: %t, and in use at each log line: %v; want false and [true true true]", all, inUse)
 	}
 }
 
