@@ -133,7 +133,7 @@ func (r *Run) listen(ctx context.Context, e *deviceListener, hear messageHandler
 	e.running = true
 	e.came = make(chan struct{}, 1)
 	c.Since = time.Time{}
-	c.Timeout = 1000 * time.Hour
+	c.Timeout = math.MaxInt64 // a topic may be quiet for years; pings find a dead connection
 	c.KeepAlive = r.KeepAlive / 2
 	came := e.came
 	probe := r.Probe

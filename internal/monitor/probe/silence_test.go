@@ -7,10 +7,12 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/test/faulty"
 	"github.com/myelin-mqtt/myelin/test/inprocess"
 )
@@ -174,5 +176,43 @@ func TestListenerIsNotLimitedByTheDefaultWindow(t *testing.T) {
 	isDefault := func(l broker.LimitInfo) bool { return l.Name == "default_inflight" }
 	if len(limits) == 0 || slices.ContainsFunc(limits, isDefault) {
 		t.Errorf("got %v, want the limits of a connected client without default_inflight", limits)
+	}
+}
+
+func TestAQuietTopicDoesNotEndTheConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := compile(t, Check{Kind: KindValue, Target: "mqtt://127.0.0.1", Subscribe: "cellar/leak", Is: "true", KeepAlive: 18 * time.Hour})
+		p.net.Dial = func(context.Context, string, string) (net.Conn, error) {
+			near, far := net.Pipe()
+			go serveNoMessages(far)
+			return near, nil
+		}
+		for year := range 3 {
+			if r := p.Run(t.Context(), Occasion{}); r.Class != OK {
+				t.Fatalf("after %d years: got %q, want a successful run", year, r.Message)
+			}
+			time.Sleep(365 * 24 * time.Hour)
+		}
+	})
+}
+
+// serveNoMessages answers the short packets of a subscriber on a pipe.
+func serveNoMessages(c net.Conn) {
+	defer c.Close()
+	b := make([]byte, 1024)
+	for {
+		if _, err := c.Read(b); err != nil {
+			return
+		}
+		switch packet.Type(b[0] >> 4) {
+		case packet.CONNECT:
+			_, _ = c.Write([]byte{0x20, 3, 0, 0, 0})
+		case packet.SUBSCRIBE:
+			_, _ = c.Write([]byte{0x90, 4, b[2], b[3], 0, 1})
+		case packet.PINGREQ:
+			_, _ = c.Write([]byte{0xD0, 0})
+		default:
+			return
+		}
 	}
 }
