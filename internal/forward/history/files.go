@@ -251,8 +251,9 @@ func (s *Store) disk() (free, total int64) {
 	return s.o.Disk()
 }
 
-func (s *Store) create(f *file, content []byte) error {
-	if free, total := s.disk(); total > 0 && free-f.space() < spare {
+// Prepare checks that the disk has space for a file of the given size, and creates the folder of the history.
+func (s *Store) Prepare(size int64) error {
+	if free, total := s.disk(); total > 0 && free-size < spare {
 		return fmt.Errorf("the disk is full: %d MiB are left", free>>20)
 	}
 	if err := os.Mkdir(s.o.Dir, 0o700); err == nil {
@@ -260,6 +261,13 @@ func (s *Store) create(f *file, content []byte) error {
 			return errors.Join(err, os.Remove(s.o.Dir)) // the next attempt creates and syncs the folder again
 		}
 	} else if !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return nil
+}
+
+func (s *Store) create(f *file, content []byte) error {
+	if err := s.Prepare(f.space()); err != nil {
 		return err
 	}
 	return atomicfile.Replace(s.path(f), func(to *os.File) error {

@@ -17,9 +17,8 @@ type Declarations interface {
 
 // Interest says which declarations a topic has.
 type Interest struct {
-	Bytes     int // the size of their templates, and a little more for each; 0: there are none
-	Detector  bool
-	Selective bool // a template reads several fields, so a number in one may decide about another
+	Bytes    int // the size of their templates, and a little more for each; 0: there are none
+	Detector bool
 }
 
 func (in *inbox) interestIn(topic string) Interest {
@@ -33,7 +32,8 @@ func (in *inbox) interestIn(topic string) Interest {
 func (t *Table) Declare(d Declarations) { t.inbox.declarations.Store(&d) }
 
 // interpret returns the entries of the declared values in a message. A will counts as a message of the topic's sender.
-func (t *Table) interpret(m *numbered, from Sender) (all []entry, took time.Duration) {
+// wants may be nil.
+func (t *Table) interpret(m *numbered, from Sender, wants func(field string) bool) (all []entry, took time.Duration) {
 	interest := t.inbox.interestIn(m.Topic)
 	if interest.Bytes == 0 {
 		return nil, 0
@@ -44,7 +44,7 @@ func (t *Table) interpret(m *numbered, from Sender) (all []entry, took time.Dura
 		from = last
 	}
 	place := entry{millis: m.Millis, number: m.number, source: m.Source}
-	for _, r := range (*d).Read(&m.Message, from, nil) {
+	for _, r := range (*d).Read(&m.Message, from, wants) {
 		e := place.with(&r)
 		if r.Text == "" {
 			e = place.as(isNull, r.Field)
@@ -62,7 +62,7 @@ func (t *Table) Reread(m Message) {
 	from := t.o.SenderOf(&m)
 	m.Source = max(m.Source, Unrecorded) // only its time is known
 	x := &numbered{m, beforeAll}
-	entries, _ := t.interpret(x, from)
+	entries, _ := t.interpret(x, from, nil)
 	t.insert(x, entries, from, false)
 }
 
@@ -76,16 +76,28 @@ func (t *Table) moveDeclared(g *group, e *entry) bool {
 	}
 	old := before.find(e.kind, e.field)
 	if old != nil && !e.follows(old) {
+		old.dateChange(e)
 		return false
 	}
 	if old != nil && old.text == e.text {
-		e.detail.changed = old.detail.changed
+		e.detail.changed = min(e.detail.changed, old.detail.changed)
 	}
 	if before != g {
 		t.remove(before, func(x *entry) bool { return x.field == e.field })
 	}
 	t.declared[e.field] = g
 	return true
+}
+
+// dateChange corrects the time since which a declared value has had its text, given an older entry. After a start, a
+// saved entry that agrees moves the time back, and a message of the history may then show a change in between.
+func (e *entry) dateChange(older *entry) {
+	switch {
+	case older.text == e.text && older.isRestored():
+		e.detail.changed = min(e.detail.changed, older.detail.changed)
+	case older.text != e.text && older.millis > e.detail.changed:
+		e.detail.changed = e.millis
+	}
 }
 
 // Declared returns the declared values whose fields pass a test.

@@ -85,15 +85,6 @@ func (t *Table) victims(mayGo func(*entry) bool) (all []victim) {
 	return all
 }
 
-// Expire removes what came before a time. Retained values stay, and so do alarms and the values that have ended them.
-func (t *Table) Expire(before time.Time) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, g := range t.groups {
-		t.remove(g, func(e *entry) bool { return e.millis < before.UnixMilli() && !e.remembered && e.source != Retained })
-	}
-}
-
 // Remove deletes the values that pass a test. The test must not call the table.
 func (t *Table) Remove(test func(*Value) bool) {
 	t.Flush()
@@ -103,7 +94,11 @@ func (t *Table) Remove(test func(*Value) bool) {
 	for _, g := range t.groups {
 		t.remove(g, func(e *entry) bool {
 			v = Value{Reading: g.reading(e), Sender: g.sender.Sender, Source: e.source}
-			return e.kind <= isUnclear && test(&v)
+			goes := e.kind <= isUnclear && test(&v)
+			if goes && e.source <= Unrecorded {
+				t.removals++
+			}
+			return goes
 		})
 	}
 }

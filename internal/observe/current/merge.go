@@ -233,7 +233,7 @@ func isOnBus(field string) bool { return strings.HasPrefix(field, "DS18") }
 // merge parses a message, and keeps what is newer than the table. thinned says that other messages were skipped. merge
 // returns how long it took to run templates and to make room, which the size of the message does not limit.
 func (t *Table) merge(m *numbered, from Sender, thinned bool) time.Duration {
-	declared, took := t.interpret(m, from)
+	declared, took := t.interpret(m, from, nil)
 	return took + t.insert(m, append(parse(m), declared...), from, thinned)
 }
 
@@ -258,7 +258,10 @@ func (t *Table) insert(m *numbered, entries []entry, from Sender, thinned bool) 
 
 // groupOf returns the group of a topic, and gives it to its latest sender. The caller holds mu.
 func (t *Table) groupOf(topic string, from Sender, millis int64) *group {
-	filter := reading.FilterOf(topic)
+	return t.groupWithFilter(reading.FilterOf(topic), from, millis)
+}
+
+func (t *Table) groupWithFilter(filter string, from Sender, millis int64) *group {
 	g := t.groups[filter]
 	switch {
 	case g == nil:
@@ -355,6 +358,9 @@ func (t *Table) clear(g *group, cleared entry) {
 	var ends []entry
 	t.remove(g, func(e *entry) bool {
 		isOld := e.kind <= isUnclear && g.reading(e).Topic == cleared.field && cleared.follows(e)
+		if isOld {
+			t.removals++
+		}
 		if isOld && e.remembered {
 			end := cleared.as(isValue, e.field)
 			end.detail = e.detail

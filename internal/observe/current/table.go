@@ -76,6 +76,7 @@ type Table struct {
 	bytes      int
 	earliest   int64     // the number of the last message that a Refill has parsed
 	revision   uint64    // counts the beginnings and ends of alarms
+	removals   uint64    // see Removals
 	full       time.Time // when values last gave way
 	lostAlarm  time.Time // when an alarm last gave way
 }

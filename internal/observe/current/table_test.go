@@ -99,7 +99,6 @@ func TestOnlyTheChangesOfAlarmsOutlastARestart(t *testing.T) {
 	if before.Revision() != revision {
 		t.Error("the repeat of an alarm counts as a change")
 	}
-	before.Expire(time.Now())
 	after := New(Options{Bytes: 1 << 20})
 	after.Recall(before.Memos())
 	for _, text := range []string{"a/smoke OFF", "a/gas ON", "a/water_leak ON"} {

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/reading"
@@ -212,21 +211,6 @@ func TestLimitsOfADeclaration(t *testing.T) {
 	if !strings.Contains(h.read(`{"smoke": true}`), "Smoke=on alarm") {
 		t.Error("a full topic has lost its detector")
 	}
-}
-
-func TestSilentDevicesAreForgottenExceptDetectors(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		h := newHome(1 << 20)
-		h.declare("hub", "binary_sensor/x", smoke)
-		h.declareMany("hub", 12)
-		for _, want := range []int{13, 3} {
-			time.Sleep(forgetAfter)
-			h.ForgetSilent(func(d *Device) time.Time { return map[string]time.Time{"Living room 1": time.Now()}[d.Name] })
-			if got := len(h.All()); got != want {
-				t.Errorf("%d declarations are left, want %d", got, want)
-			}
-		}
-	})
 }
 
 // FuzzDeclaration also checks that a stored declaration reads as the original does, and that its removal frees all.

@@ -143,7 +143,6 @@ func (x *Index) InterestIn(name string) (sum current.Interest) {
 	for _, e := range x.On(name) {
 		sum.Bytes += 16 + len(e.Template)
 		sum.Detector = sum.Detector || e.isDetector
-		sum.Selective = sum.Selective || (e.isSupported && !e.hasPath)
 	}
 	return sum
 }

@@ -27,7 +27,7 @@ type Declaration struct {
 	Realm    string    `json:"realm"`
 	Hash     uint64    `json:"hash"` // of the payload
 	Millis   int64     `json:"ms"`
-	Seen     int64     `json:"seen"` // a recent sign of life of the device, in Unix milliseconds
+	Seen     int64     `json:"seen"` // repeats Millis for release 68741329
 	About    About     `json:"device"`
 	Entities []*Entity `json:"entities"`
 
@@ -139,7 +139,6 @@ func (r *Registry) Put(m *current.Message, from current.Sender) error {
 	for _, old := range r.topics[m.Topic] {
 		saysLess := sender == "" || (from.User == "" && old.From.User != "")
 		if old.Hash == hash && (old.owner.name == sender || saysLess) {
-			r.touch(old, m.Millis)
 			return nil
 		}
 	}
@@ -180,14 +179,6 @@ func (r *Registry) Put(m *current.Message, from current.Sender) error {
 func (r *Registry) mayRemove(who current.Sender, d *Declaration) bool {
 	isForbidden := func(e *Entity) bool { return !r.o.MayPublish(who, e.Topic) }
 	return ownerOf(who) != "" && len(d.Entities) > 0 && !slices.ContainsFunc(d.Entities, isForbidden)
-}
-
-// touch notes a sign of life. It does so at most once a week, because the change is written.
-func (r *Registry) touch(d *Declaration, millis int64) {
-	if millis-d.Seen > seenStep.Milliseconds() {
-		d.Seen = millis
-		r.revision++
-	}
 }
 
 // Restore adds a declaration that All has returned in an earlier run.
@@ -319,29 +310,4 @@ func (r *Registry) crowdedOwners() map[string]bool {
 		all[name] = o.bytes > largest/2
 	}
 	return all
-}
-
-// A device is forgotten after forgetAfter without a sign of life, because a radio gateway also hears the neighbours.
-const (
-	forgetAfter = 30 * 24 * time.Hour
-	seenStep    = 7 * 24 * time.Hour
-)
-
-// ForgetSilent removes the devices that have long been silent, except detectors. heard returns the time of
-// a device's last value.
-func (r *Registry) ForgetSilent(heard func(*Device) time.Time) {
-	for _, device := range r.Index().Devices {
-		last := heard(device).UnixMilli()
-		for _, d := range device.declarations {
-			last = max(last, d.Seen)
-		}
-		isSilent := time.Since(time.UnixMilli(last)) > forgetAfter+seenStep
-		for _, d := range device.declarations {
-			if isSilent && !device.HasDetector {
-				r.remove(d)
-			} else {
-				r.touch(d, last)
-			}
-		}
-	}
 }

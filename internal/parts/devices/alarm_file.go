@@ -20,7 +20,7 @@ const (
 )
 
 func (f *alarmFile) memos() (all []current.Memo) {
-	f.load(func(m current.Memo) bool {
+	f.load(context.Background(), func(m current.Memo) bool {
 		if m.Topic != "" {
 			all = append(all, m)
 		}

@@ -1,7 +1,6 @@
 package devices
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -317,24 +316,7 @@ func (a *API) isRemoved(s current.Sender) bool {
 
 func everyField(string) bool { return true }
 
-// forgetSilent removes the devices that have long been silent, unless a watch or a rule is about them.
-func (d *declarations) forgetSilent() {
-	values := d.feed.Declared(everyField)
-	watched := map[string]bool{}
-	for _, p := range d.api.storedProbes() {
-		watched[cmp.Or(p.Address, cmp.Or(p.Field...))] = true
-	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.registry.ForgetSilent(func(device *declared.Device) (last time.Time) {
-		for _, e := range device.Entities {
-			if isWatched(device, watched) || watched[e.Field] {
-				return time.Now()
-			}
-			if v := values[e.Field]; v != nil && v.At.After(last) {
-				last = v.At
-			}
-		}
-		return last
-	})
+// wasUserRemoved reports whether a stored user with this name has existed, and does not exist now.
+func (a *API) wasUserRemoved(name string) bool {
+	return a.table != nil && a.table.User(name) == nil && a.table.Removal(name) != nil
 }

@@ -17,8 +17,9 @@ import (
 
 // readPeriod is the time whose declarations were read with their senders, in Unix milliseconds.
 type readPeriod struct {
-	Began int64 `json:"began"`
-	Until int64 `json:"until"`
+	Began   int64 `json:"began"`
+	Until   int64 `json:"until"`
+	Lasting bool  `json:"lasting,omitempty"` // none was removed for its age; see recoverForgotten
 }
 
 // declarationLine is a line of the file. The first line has only the period.
@@ -34,8 +35,8 @@ const declarationRest = time.Minute
 func (d *declarations) load(file *lineFile[declarationLine]) (from int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.period.Began = time.Now().UnixMilli()
-	file.load(func(line declarationLine) bool {
+	d.period = readPeriod{Began: time.Now().UnixMilli(), Lasting: true}
+	file.load(context.Background(), func(line declarationLine) bool {
 		if line.Period != nil {
 			d.period = *line.Period
 		} else if line.Declaration != nil {
@@ -51,6 +52,7 @@ func (d *declarations) load(file *lineFile[declarationLine]) (from int64) {
 func (d *declarations) replay(ctx context.Context, from int64) {
 	ctx, cancel := context.WithTimeout(ctx, refillTime)
 	defer cancel()
+	d.recoverForgotten(time.Now().Add(-forgottenAfter))
 	if err := d.readHistory(ctx, from); err != nil && ctx.Err() != context.Canceled {
 		d.log.Warn("cannot read all declarations in the history; devices appear when they declare themselves again", "err", err)
 	}
@@ -95,7 +97,7 @@ func (d *declarations) readHistory(ctx context.Context, from int64) error {
 
 // hearRecorded takes a declaration from the history. It reports an error unless this process has done so before.
 func (d *declarations) hearRecorded(m current.Message, then *logins) {
-	if user, _ := then.userOf(m.Client); d.api.table != nil && d.api.table.User(user) == nil && d.api.table.Removal(user) != nil {
+	if user, _ := then.userOf(m.Client); d.api.wasUserRemoved(user) {
 		d.skipUntil(m.Millis) // the removal of a user removes its declarations
 		return
 	}
@@ -116,16 +118,11 @@ func (d *declarations) skipUntil(millis int64) {
 
 // keep applies and stores the changes, until ctx ends.
 func (d *declarations) keep(ctx context.Context, file *lineFile[declarationLine]) {
-	daily := time.NewTimer(time.Hour)
-	defer daily.Stop()
 	var due <-chan time.Time
 	var rested time.Time
 	for ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
-		case <-daily.C:
-			d.forgetSilent()
-			daily.Reset(day)
 		case <-due:
 			due = nil
 			rested = time.Now().Add(declarationRest)

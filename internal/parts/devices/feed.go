@@ -30,7 +30,8 @@ import (
 )
 
 // feed fills the table of current values. It takes the messages that the history gets or has no room for, and after a
-// start the messages that the history has. Retained messages stand in for the topics that no history keeps.
+// start the saved values and the messages that the history has. Retained messages stand in for the topics that no
+// history keeps.
 type feed struct {
 	*current.Table
 	declarations *declarations
@@ -48,6 +49,7 @@ type feed struct {
 	filled    atomic.Bool
 	partial   atomic.Bool // the refill has not read the whole history
 	retained  retainedScan
+	file      valueFile
 
 	bypassMu   sync.Mutex
 	stopBypass func() // nil unless the feed observes the broker, see adjustBypass
@@ -118,10 +120,11 @@ func (f *feed) hearsAny(topics []string) bool {
 
 func (f *feed) index() *declared.Index { return f.declarations.index.Load() }
 
-// start begins to follow the history, and to store alarms and declarations in the data directory.
+// start begins to follow the history, and to store values, alarms and declarations in the data directory.
 func (f *feed) start(dir string, log *slog.Logger) (stop func()) {
 	file := &alarmFile{lineFile[current.Memo]{name: filepath.Join(dir, "alarms.jsonl"), holds: "alarms", log: log}}
 	declarations := &lineFile[declarationLine]{name: filepath.Join(dir, "declarations.jsonl"), holds: "declarations", log: log}
+	f.file = newValueFile(dir, log)
 	readUntil := f.declarations.load(declarations)
 	f.started = time.Now().UnixMilli()
 	f.filled.Store(!f.hasHistory())
@@ -222,14 +225,15 @@ func (f *feed) offer(p *packet.Publish, stamp store.Stamp) {
 	}
 }
 
-// maintain refills the table, and then removes what the history has deleted, until ctx ends. It refills the table again
-// after a reload, and when a node has copied older messages from another one. The declarations up to declaredUntil are
-// known.
+// maintain refills the table, and then saves it from time to time, until ctx ends. It refills the table again after a
+// reload, and when a node has copied older messages from another one. The declarations up to declaredUntil are known.
 func (f *feed) maintain(ctx context.Context, declaredUntil int64) {
+	defer f.saveValues()
 	if f.repeating.Load() {
 		f.awaitRepeats(ctx)
 		f.repeating.Store(false)
 		f.declarations.replay(ctx, declaredUntil)
+		f.loadValues(ctx)
 		f.refill(ctx)
 	}
 	f.filled.Store(true)
@@ -240,18 +244,21 @@ func (f *feed) maintain(ctx context.Context, declaredUntil int64) {
 			return
 		case <-f.reconfigured:
 			f.removeUnkept()
+			f.saveValues()
 			begin = time.Now().Add(time.Minute) // nothing counts as read
 		case <-time.After(time.Minute):
 		}
 		if !f.hasHistory() {
+			f.file.isLoaded = false
 			continue
 		}
+		f.loadValues(ctx)
 		if first := f.history.Begin(); !first.IsZero() && first.Before(begin.Add(-time.Second)) {
 			begin = first
 			f.declarations.replay(ctx, 0)
 			f.refill(ctx)
 		}
-		f.Expire(time.Now().Add(-f.settings().Keep))
+		f.saveValuesIfDue()
 	}
 }
 
@@ -281,6 +288,9 @@ func (f *feed) refill(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, refillTime)
 	defer cancel()
 	table := f.Refill(f.settings().Keeps)
+	if !f.file.saved.IsZero() {
+		table.SavedAt = f.file.saved.UnixMilli()
+	}
 	hasRoom := true
 	err := f.history.ReadBack(ctx, recorder.Period{}, recorder.AllSenders(), func(r *recorder.Record) bool {
 		hasRoom = table.Add(messageOf(r))
@@ -341,6 +351,9 @@ func (f *feed) forRule(covers func(*reading.Reading) bool) (all []probe.Known, r
 	}
 	f.readRetained()
 	for _, v := range f.Matching(func(v *current.Value) bool { return v.Source != current.Retained && covers(&v.Reading) }) {
+		if f.isOrphan(&v) {
+			continue
+		}
 		all = append(all, probe.Known{Reading: f.presentReading(&v), At: v.At, MayBeOld: v.Source == current.Glimpsed})
 	}
 	return all, true
