@@ -152,8 +152,12 @@ func (m *Monitor) tendDevices(ctx context.Context) {
 func (m *Monitor) sweepDevices() {
 	dir := filepath.Join(m.store.Dir(), devicesFolder)
 	files, _ := os.ReadDir(dir) // the folder may not exist yet; saving reports other errors
+	inUse := map[string]bool{}  // a quiet rule does not write its file
+	for name := range m.allJobs() {
+		inUse[filepath.Base(m.deviceFile(name))] = true
+	}
 	for _, f := range files {
-		if i, err := f.Info(); err == nil && time.Since(i.ModTime()) > unusedDevices {
+		if i, err := f.Info(); err == nil && !inUse[f.Name()] && time.Since(i.ModTime()) > unusedDevices {
 			_ = os.Remove(filepath.Join(dir, f.Name())) // it will be tried again
 		}
 	}

@@ -3,6 +3,7 @@ package monitor
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -126,5 +127,21 @@ func TestDevicesAreKept(t *testing.T) {
 	}
 	if !strings.Contains(log.String(), "must be learned again") {
 		t.Errorf("the log has\n%s", log.String())
+	}
+}
+
+func TestOnlyTheOldFilesOfRemovedProbesAreDeleted(t *testing.T) {
+	m := New(read(t, "probes:\n  - {name: leak, kind: value, target: 'mqtt://127.0.0.1', subscribe: leak, is: wet}\n"), store(t), quiet())
+	old := time.Now().Add(-2 * unusedDevices)
+	for name, want := range map[string]bool{"leak": true, "removed": false} {
+		file := m.deviceFile(name)
+		err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, nil, 0o600), os.Chtimes(file, old, old))
+		if err != nil {
+			t.Fatal(err)
+		}
+		m.sweepDevices()
+		if _, err := os.Stat(file); (err == nil) != want {
+			t.Errorf("%s: got %v, want the file to exist: %v", name, err, want)
+		}
 	}
 }
