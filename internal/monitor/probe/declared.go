@@ -26,8 +26,8 @@ type Declarations interface {
 	PayloadField(key, topic string) string
 	// Meaning returns what a text of a field stands for, such as open for on, or "".
 	Meaning(field, text string) string
-	// Pulse returns the time after which a field turns to another text without a message, or 0.
-	Pulse(field string) (_ time.Duration, after string)
+	// TextAt returns what a text of a field has become by now without a further message, and since when.
+	TextAt(field, text string, sent, now time.Time) (_ string, since time.Time)
 }
 
 // WholeHome is the filter of a rule for all detectors or batteries.
@@ -62,9 +62,9 @@ func (p *Probe) endPulse(t *deviceTable, d *device, now time.Time) {
 	if d == nil || p.declarations == nil || p.Silent > 0 || d.Value.Over || d.Value.GoodAt != 0 {
 		return
 	}
-	pulse, after := p.declarations.Pulse(d.Value.Field)
-	if end := time.UnixMilli(d.Heard).Add(pulse); pulse > 0 && now.After(end) && p.judgeText(after) == good {
-		p.noteGood(t, d, after, end)
+	text, since := p.declarations.TextAt(d.Value.Field, d.Value.Bad, time.UnixMilli(d.Heard), now)
+	if text != d.Value.Bad && p.judgeText(text) == good {
+		p.noteGood(t, d, text, since)
 	}
 }
 

@@ -124,8 +124,13 @@ func (e *Entity) Pulse() time.Duration {
 	return time.Duration(e.OffDelay) * time.Second
 }
 
-// HasEnded reports whether a value from the given time has turned Off by itself.
-func (e *Entity) HasEnded(at time.Time) bool { return e.Pulse() > 0 && time.Since(at) > e.Pulse() }
+// TextAt returns what a text that was sent earlier has become by now, and since when. On turns Off after its Pulse.
+func (e *Entity) TextAt(text string, sent, now time.Time) (_ string, since time.Time) {
+	if end := sent.Add(e.Pulse()); text == On && e.Pulse() > 0 && now.After(end) {
+		return Off, end
+	}
+	return text, sent
+}
 
 // render parses the template each time, because parsed templates would take most of the memory.
 func (e *Entity) render(in *jinja.Input) (string, error) {

@@ -10,7 +10,6 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
-	"github.com/myelin-mqtt/myelin/internal/observe/declared"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -56,11 +55,11 @@ func (a ruleDeclarations) Meaning(field, text string) string {
 	return ""
 }
 
-func (a ruleDeclarations) Pulse(field string) (_ time.Duration, after string) {
+func (a ruleDeclarations) TextAt(field, text string, sent, now time.Time) (_ string, since time.Time) {
 	if e := a.values.index().Entity(field); e != nil {
-		return e.Pulse(), declared.Off
+		return e.TextAt(text, sent, now)
 	}
-	return 0, ""
+	return text, sent
 }
 
 func (a ruleDeclarations) Known(after uint64, wants func(field string) bool) (all []probe.Known, revision uint64) {
@@ -86,8 +85,8 @@ func (a ruleDeclarations) Known(after uint64, wants func(field string) bool) (al
 // presentReading returns a value as a rule must start from it: off, if it has turned off by itself.
 func (f *feed) presentReading(v *current.Value) reading.Reading {
 	r := v.Reading
-	if e := f.index().Entity(v.Field); e != nil && e.HasEnded(v.At) {
-		r.Text = declared.Off
+	if e := f.index().Entity(v.Field); e != nil {
+		r.Text, _ = e.TextAt(v.Text, v.At, time.Now())
 	}
 	return r
 }

@@ -97,8 +97,8 @@ func declaredSeries(v *current.Value, e *declared.Entity, values declared.Values
 	s.entity = e
 	s.Key = e.Field
 	s.Name = e.Name
-	if e.HasEnded(v.At) && !v.Raw && !s.Alarm && !s.Low { // an owner who looks later must still see an alarm
-		s.Value = declared.Off
+	if !v.Raw && !s.Alarm && !s.Low { // an owner who looks later must still see an alarm
+		s.Value, _ = e.TextAt(s.Value, v.At, time.Now())
 	}
 	s.Meaning = e.Meaning(s.Value)
 	if v.Raw {
