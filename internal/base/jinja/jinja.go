@@ -11,6 +11,7 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode/utf8"
 )
@@ -37,6 +38,23 @@ type Input struct {
 	text, decoded any
 	isDecoded     bool
 	work          int
+}
+
+// Has reports whether the message has the field at a path from Template.Path.
+func (in *Input) Has(path string) bool {
+	if path == "" {
+		return true
+	}
+	r := &run{Input: in}
+	v := in.valueJSON()
+	for name := range strings.SplitSeq(path, ".") {
+		var key any = name
+		if index, err := strconv.ParseInt(name, 10, 64); err == nil && !isMap(v) {
+			key = index
+		}
+		v = r.element(v, key)
+	}
+	return !is[undefined](v)
 }
 
 func (in *Input) value() any {

@@ -27,6 +27,9 @@ const (
 	Off = "off"
 )
 
+// cleared stands for a text that its device has emptied, such as the description of an error.
+const cleared = "(empty)"
+
 // availability is the component of an entity that only says whether others are available.
 const availability = "availability"
 
@@ -156,6 +159,8 @@ func (e *Entity) read(in *jinja.Input) (r reading.Reading, isUpdate bool) {
 	switch {
 	case errors.Is(err, jinja.ErrUnsupported):
 		return reading.Reading{Text: rawText(in.Payload), Raw: true}, !e.IsAvailability()
+	case err == nil && text == "" && e.isClearedBy(in):
+		r.Text = cleared
 	case err != nil || text == "":
 		return r, false
 	case text == e.On:
@@ -173,6 +178,13 @@ func (e *Entity) read(in *jinja.Input) (r reading.Reading, isUpdate bool) {
 		r.Text, r.Numeric = e.format(text)
 	}
 	return r, true
+}
+
+// isClearedBy reports whether an empty result is a value. It is none for a state or a measurement, or if the message
+// may be about something else.
+func (e *Entity) isClearedBy(in *jinja.Input) bool {
+	isText := e.Component == "sensor" && e.Unit == "" && e.Precision == nil && (e.Class == "" || e.Class == "enum")
+	return isText && e.hasPath && in.Has(e.path)
 }
 
 // format rounds a number. A value with a unit has to be a number, so any other text means that there is no value.
