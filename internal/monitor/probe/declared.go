@@ -20,6 +20,8 @@ type Declarations interface {
 	// Known returns the current declared values whose fields pass a test. revision changes with the declarations, and
 	// there are no values if it equals after. It is 0 while the broker is still reading them.
 	Known(after uint64, wants func(field string) bool) (all []Known, revision uint64)
+	// UnreadDetectors returns the topics and names of the detectors whose templates are not understood.
+	UnreadDetectors() []reading.Reading
 	// TopicOf returns the topic of a field, which may have wildcards, or "" if the field is not declared.
 	TopicOf(field string) string
 	// PayloadField returns the field that users see for a declared value on a topic.
@@ -126,4 +128,26 @@ func (r *Run) followDeclarations(t *deviceTable, now time.Time) error {
 			"if the device was removed, remove this rule; the log says if declarations had no room"}
 	}
 	return nil
+}
+
+// checkDetectors returns an error if a rule for all detectors would miss the alarms of some.
+func (r *Run) checkDetectors(t *deviceTable) error {
+	t.mu.Lock()
+	isReady := t.rule.declarations != 0
+	t.mu.Unlock()
+	if !isReady || !r.hasAnyField() || r.Is != IsAlarm {
+		return nil
+	}
+	filter := r.filter()
+	var names []string
+	for _, v := range r.declarations.UnreadDetectors() {
+		if isDevice(filter, v.Topic) {
+			names = append(names, cmp.Or(v.Device, v.Topic)+" ("+v.Title+")")
+		}
+	}
+	if names == nil {
+		return nil
+	}
+	return &failure{FailResponse, "the rule cannot read the template of " + listNames(names),
+		"the other detectors are still covered; simplify value_template in the discovery message, or remove that message"}
 }

@@ -103,7 +103,7 @@ func value(ctx context.Context, r *Run) error {
 	undeclared := r.followDeclarations(t, time.Now())
 	err = r.checkValues(t, time.Now())
 	r.identifyDevices(ctx, t)
-	return cmp.Or(broken, r.takeDecryptError(), undeclared, err)
+	return cmp.Or(broken, r.takeDecryptError(), undeclared, err, r.checkDetectors(t))
 }
 
 // hearValues judges the values in a message. The table is locked.

@@ -94,6 +94,14 @@ func (e *Entity) kind() string {
 	return "value"
 }
 
+// UnreadHazard returns the hazard of a detector whose template is not understood, and otherwise "".
+func (e *Entity) UnreadHazard() string {
+	if e.isSupported || e.Component != "binary_sensor" {
+		return ""
+	}
+	return reading.Quantity{Field: binaryKinds[e.Class]}.Hazard()
+}
+
 // IsAvailability reports whether the entity is no value of its own.
 func (e *Entity) IsAvailability() bool { return e.Component == availability }
 

@@ -2,6 +2,7 @@ package devices
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
+	"github.com/myelin-mqtt/myelin/internal/observe/declared"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -80,6 +82,25 @@ func (a ruleDeclarations) Known(after uint64, wants func(field string) bool) (al
 		}
 	}
 	return all, revision
+}
+
+func (a ruleDeclarations) UnreadDetectors() (all []reading.Reading) {
+	x := a.values.index()
+	for _, d := range x.Devices {
+		for _, e := range d.Entities {
+			if e.UnreadHazard() != "" && x.IsEntitled(e) && !a.values.declarations.isZigbee(e.Topic) && !a.isGuessed(e) {
+				all = append(all, reading.Reading{Topic: e.Topic, Title: e.Name, Device: d.Name})
+			}
+		}
+	}
+	return all
+}
+
+// isGuessed reports whether the messages of an unread detector tell of its hazard without the template.
+func (a ruleDeclarations) isGuessed(e *declared.Entity) bool {
+	return slices.ContainsFunc(a.values.Find(current.Selection{Topic: e.Topic})[0].Values, func(v current.Value) bool {
+		return !reading.IsDeclared(v.Field) && v.Detection() != reading.NoDetector && v.Hazard() == e.UnreadHazard()
+	})
 }
 
 // presentReading returns a value as a rule must start from it: off, if it has turned off by itself.
