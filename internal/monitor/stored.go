@@ -85,8 +85,8 @@ type Broker struct {
 	// Sight looks up the state of the device with the given ID for a probe that watches the device. limit is how long
 	// the device may be absent. Sight may be nil.
 	Sight func(ctx context.Context, id string, limit time.Duration) (probe.Sighting, error)
-	// DeviceAt returns the ID of the device of a match, or "". It may be nil.
-	DeviceAt func(context.Context, *probe.Match) string
+	// DeviceAt is the probe.Options.Identify of a rule. It may be nil.
+	DeviceAt func(context.Context, *probe.Match) (id, label string)
 	// Values gives a rule the values that came before it listened. It may be nil.
 	Values probe.Values
 	// Declarations lets a rule judge declared values. It may be nil.

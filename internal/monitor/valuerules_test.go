@@ -54,7 +54,7 @@ func (h *home) config() *Config {
 		h.Fatal(err)
 	}
 	o := probe.Options{Net: &dial.Options{Dial: h.dial}}
-	o.Identify = func(_ context.Context, m *probe.Match) string { return "zigbee:" + m.Device }
+	o.Identify = func(_ context.Context, m *probe.Match) (id, label string) { return "zigbee:" + m.Device, "" }
 	for _, e := range c.probes {
 		if e.ready, err = probe.Compile(e.Check, o); err != nil {
 			h.Fatal(err)

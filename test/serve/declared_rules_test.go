@@ -47,3 +47,21 @@ func (s *site) probeSays(name, want string) {
 		return r.Message
 	})
 }
+
+func TestAMatchSaysWhichThermometer(t *testing.T) {
+	s := startWithDevices(t, 1)
+	defer s.stop()
+	hub := s.declarer(0, "hub")
+	s.send(hub, "devices/hub/attic", `{"temperature": 35}`, false)
+	s.send(hub, "devices/hub/cellar", `{"temperature": 12}`, false)
+	s.showsValue("hub", "attic temperature 35 with 1 pointscellar temperature 12 with 1 points")
+	s.ctl("watch-device", values{"device": "hub", "value": "attic temperature", "above": "30", "interval": "1s"})
+	s.matches("hub", "attic temperature is 35, above 30")
+
+	s.declare(hub, "1", "Probe", `"p": "sensor", "name": "Air"`)
+	s.declare(hub, "2", "Probe", `"p": "sensor", "name": "Air"`)
+	s.send(hub, "devices/hub/Probe", "31", false)
+	s.showsValue("Probe (2)", "Air 31 with 1 points")
+	s.ctl("watch-device", values{"device": "Probe (2)", "value": "Air", "above": "30", "interval": "1s"})
+	s.matches("Probe (2)", "Air (2) is 31, above 30")
+}

@@ -53,8 +53,9 @@ type Options struct {
 	// OneDevice, if set, makes a silence, online or value probe attribute every matching topic to the device of this
 	// name. DeviceID is its ID in the list of devices, for the matches of a rule.
 	OneDevice, DeviceID string
-	// Identify, if set, returns the ID of the device of a match, or "".
-	Identify func(context.Context, *Match) string
+	// Identify, if set, returns the ID of the device of a match, and a label that tells its value from others
+	// of the same name. Either may be empty.
+	Identify func(context.Context, *Match) (id, label string)
 	// Values, if set, gives a rule the values that came before it listened.
 	Values Values
 	// Declarations, if set, lets a rule judge declared values.
@@ -103,7 +104,7 @@ type Probe struct {
 	// For rules:
 	scope        string // identifies the values that the rule covers
 	deviceID     string // see Options
-	identify     func(context.Context, *Match) string
+	identify     func(context.Context, *Match) (id, label string)
 	known        Values
 	declarations Declarations // nil unless the rule may cover declared values
 }

@@ -139,7 +139,8 @@ func (r *Run) report(t *deviceTable, now time.Time) {
 	t.removed = nil
 }
 
-// identifyDevices adds the IDs of the devices to the matches in the result. It asks once for each match.
+// identifyDevices adds the IDs of the devices and the labels of their values to the matches in the result. It asks once
+// for each match.
 func (r *Run) identifyDevices(ctx context.Context, t *deviceTable) {
 	if r.identify == nil {
 		return
@@ -150,15 +151,19 @@ func (r *Run) identifyDevices(ctx context.Context, t *deviceTable) {
 		d := t.all[keyOf(m.Quantity())]
 		isNew := d != nil && !d.Value.identified
 		t.mu.Unlock()
-		if !isNew || m.DeviceID != "" {
+		if !isNew {
 			continue
 		}
-		m.DeviceID = r.identify(ctx, m) // it may list the devices of this probe
+		m.DeviceID = r.deviceID
+		id, label := r.identify(ctx, m) // it may list the devices of this probe
 		t.mu.Lock()
-		d.Value.ID = m.DeviceID
+		d.Value.ID = cmp.Or(id, d.Value.ID)
+		d.Value.Label = cmp.Or(label, d.Value.Label)
+		*m = r.matchOf(d)
 		d.Value.identified = ctx.Err() == nil // otherwise the next run asks again
 		t.mu.Unlock()
 	}
+	r.Result.Message = r.Result.Finding.Sentence()
 }
 
 // keyOf returns the key of a quantity in the table. No topic contains U+0000 [MQTT-4.7.3-2].
@@ -206,7 +211,7 @@ func (p *Probe) matchOf(d *device) Match {
 func (p *Probe) badWords(o *observation) string {
 	name := o.label()
 	if p.Silent > 0 {
-		if o.Field == "" {
+		if o.Field == "" && o.Label == "" {
 			name = p.subject()
 		}
 		return fmt.Sprintf("no %s has come for %s", name, exactly(p.Silent))

@@ -48,6 +48,7 @@ type observation struct {
 	Path   string `json:"path,omitempty"`
 	Unit   string `json:"unit,omitempty"`
 	Title  string `json:"title,omitempty"` // of a declared value
+	Label  string `json:"label,omitempty"` // from Options.Identify
 	// Bad and Good are the latest values of each sort. They are empty if the probe must not show payloads.
 	Bad  string `json:"bad,omitempty"`
 	Good string `json:"good,omitempty"`
@@ -216,7 +217,7 @@ func (p *Probe) noteValue(t *deviceTable, v *reading.Reading, at time.Time, reta
 		}
 	}
 	d.Value.Topic = name
-	d.Value.Title = v.Title
+	d.Value.setTitle(v.Title)
 	d.Value.Device = cmp.Or(v.Device, d.Value.Device)
 	text := v.Text
 	if p.hidesValues() {
@@ -382,7 +383,15 @@ func (p *Probe) coversEntry(filter string, o *observation) bool {
 	return (p.isDeclared() || isDevice(filter, o.Topic)) && p.covers(o.quantity(), o.Path)
 }
 
-func (o *observation) label() string { return cmp.Or(o.Title, o.quantity().Label()) }
+func (o *observation) label() string { return cmp.Or(o.Label, o.Title, o.quantity().Label()) }
+
+func (o *observation) setTitle(title string) {
+	if o.Title != title {
+		o.Title = title
+		o.Label = ""
+		o.identified = false
+	}
+}
 
 func (o *observation) quantity() reading.Quantity {
 	return reading.Quantity{Filter: reading.FilterOf(o.Topic), Field: o.Field}

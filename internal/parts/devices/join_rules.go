@@ -14,6 +14,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
+	"github.com/myelin-mqtt/myelin/internal/observe/declared"
 	monitorpart "github.com/myelin-mqtt/myelin/internal/parts/monitor"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
@@ -112,26 +113,57 @@ func (a *API) deviceAt(r *roster, name, topic string, from *sender, client func(
 	return client(name)
 }
 
-// idAt returns the id of the device of a match, or "". The monitor puts it into an alert.
-func (a *API) idAt(ctx context.Context, s *api.Server, m *probe.Match) string {
+// identify implements probe.Options.Identify. The monitor puts the results into an alert.
+func (a *API) identify(ctx context.Context, s *api.Server, m *probe.Match) (id, label string) {
 	r, err := a.roster(ctx, s, time.Second/2)
 	if err != nil { // the monitor is stopping
-		return ""
+		return "", ""
 	}
-	if i := r.declaredAt(m.Quantity().Field); i >= 0 {
-		return r.all[i].id()
+	i := r.namedBy(m)
+	if i < 0 && m.DeviceID == "" {
+		var from *sender
+		if r.deviceWithTopic(m.Device, m.Topic) < 0 {
+			from = new(senderCache).find(ctx, s.Broker(), a.recorded(), map[heardName]string{{}: m.Topic})[m.Topic]
+		}
+		i = a.deviceAt(r, m.Device, m.Topic, from, func(id string) int32 { return r.lookUp("client", id) })
 	}
-	name := m.Device
-	topic := m.Topic
-	var from *sender
-	if r.deviceWithTopic(name, topic) < 0 {
-		from = new(senderCache).find(ctx, s.Broker(), a.recorded(), map[heardName]string{{}: topic})[topic]
+	if i < 0 {
+		return "", ""
 	}
-	i := a.deviceAt(r, name, topic, from, func(id string) int32 { return r.lookUp("client", id) })
+	return r.all[i].id(), a.labelOf(r.subject(&r.all[i]), m)
+}
+
+// namedBy returns the index of the device that a match names by its declared value or its ID, or -1.
+func (r *roster) namedBy(m *probe.Match) int32 {
+	if i := r.declaredAt(m.Quantity().Field); i >= 0 || m.DeviceID == "" {
+		return i
+	}
+	kind, name, _ := strings.Cut(m.DeviceID, ":")
+	return r.lookUp(kind, name)
+}
+
+// labelOf returns the name that tells the value of a match from its namesakes, or "" if the match needs none.
+func (a *API) labelOf(x *subject, m *probe.Match) string {
+	q := m.Quantity()
+	all := a.shownValues(x)[0].series
+	if m.DeviceID == "" && m.Key == "" { // the rule names the device after its topic
+		all = slices.DeleteFunc(all, func(s DeviceSeries) bool { return s.Filter != q.Filter })
+	}
+	i := slices.IndexFunc(all, func(s DeviceSeries) bool { return s.quantity() == q })
 	if i < 0 {
 		return ""
 	}
-	return r.all[i].id()
+	plain := all[i].Name
+	distinguish(all)
+	own := x.declarations.DeviceOf(m.Key)
+	isNamesake := func(d *declared.Device) bool { return d != own && d.Name == own.Name && d.From.User == own.From.User }
+	switch {
+	case own != nil && len(own.IDs) > 0 && slices.ContainsFunc(x.declarations.Devices, isNamesake):
+		return all[i].Name + " (" + own.IDs[0] + ")"
+	case all[i].Name != plain && q.Label() == q.Name():
+		return all[i].Name
+	}
+	return ""
 }
 
 func (e *entry) matches() []DeviceMatch {

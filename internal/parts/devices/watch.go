@@ -25,7 +25,7 @@ func (a *API) answerMonitor(server func() *api.Server) {
 	a.monitor.Sight = func(ctx context.Context, id string, limit time.Duration) (probe.Sighting, error) {
 		return a.sight(ctx, server(), id, limit)
 	}
-	a.monitor.DeviceAt = func(ctx context.Context, m *probe.Match) string { return a.idAt(ctx, server(), m) }
+	a.monitor.DeviceAt = func(ctx context.Context, m *probe.Match) (id, label string) { return a.identify(ctx, server(), m) }
 	a.monitor.Values = func(covers func(*reading.Reading) bool) ([]probe.Known, bool) { return a.values.forRule(covers) }
 	a.monitor.ForgetAlarm = a.forgetAlarm
 	a.monitor.Declarations = ruleDeclarations{a}

@@ -29,7 +29,7 @@ type API struct {
 	// Complete adds what only the devices part knows to a probe that is about to be stored. It may be nil.
 	Complete func(context.Context, *monitor.StoredProbe) error
 	// DeviceAt finds the device that matches a rule; see monitor.Broker. The devices part sets it too.
-	DeviceAt func(context.Context, *probe.Match) (id string)
+	DeviceAt func(context.Context, *probe.Match) (id, label string)
 	// Values looks into the table of current values, which the devices part has.
 	Values probe.Values
 	// Declarations also come from the devices part.

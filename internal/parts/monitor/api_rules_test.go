@@ -41,7 +41,7 @@ func monitorOf(t *testing.T, node inprocess.Node, file string, probes ...monitor
 		Target:   "tcp://127.0.0.1:1",
 		Net:      &dial.Options{Dial: node.Pipes.Dial},
 		Sight:    func(context.Context, string, time.Duration) (probe.Sighting, error) { return probe.Sighting{}, nil },
-		DeviceAt: func(_ context.Context, m *probe.Match) string { return "zigbee:" + m.Device },
+		DeviceAt: func(_ context.Context, m *probe.Match) (id, label string) { return "zigbee:" + m.Device, "" },
 	}
 	o := monitor.Options{Store: fixedStore{probes, own}}
 	c, err := monitor.Read(filepath.Join(t.TempDir(), "monitor.yaml"), []byte("data: monitor\n"+file), o)
