@@ -1,10 +1,16 @@
 package serve
 
 import (
+	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/parts/devices"
+	monitorpart "github.com/myelin-mqtt/myelin/internal/parts/monitor"
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 func TestAClearedTextIsAValue(t *testing.T) {
@@ -40,7 +46,7 @@ func TestTheRuleForAllDetectorsNamesThoseItCannotRead(t *testing.T) {
 // probeSays runs a probe until its message ends with want.
 func (s *site) probeSays(name, want string) {
 	s.t.Helper()
-	answers(s, "run-probe", values{"probe": name}, want, func(r probe.Result) string {
+	answers(s, "run-probe", values{"probe": name}, want, func(r monitorpart.RunInfo) string {
 		if want != "" && strings.HasSuffix(r.Message, want) {
 			return want
 		}
@@ -64,4 +70,68 @@ func TestAMatchSaysWhichThermometer(t *testing.T) {
 	s.showsValue("Probe (2)", "Air 31 with 1 points")
 	s.ctl("watch-device", values{"device": "Probe (2)", "value": "Air", "above": "30", "interval": "1s"})
 	s.matches("Probe (2)", "Air (2) is 31, above 30")
+}
+
+func TestLostValuesNeitherRaiseNorResolveAlerts(t *testing.T) {
+	need.Long(t)
+	const smoke = "Hall: Smoke is on, which means smoke"
+	s := startWithDevices(t, 1)
+	defer s.stop()
+	hub := s.declarer(0, "hub")
+	s.declare(hub, "1", "Hall", `"p": "binary_sensor", "dev_cla": "smoke"`)
+	s.declare(hub, "2", "Attic", `"p": "binary_sensor", "dev_cla": "smoke"`)
+	s.send(hub, "devices/hub/Hall", "OFF", true)
+	s.send(hub, "devices/hub/Hall", "ON", false)
+	s.send(hub, "devices/hub/Hall/status", "offline", false)
+	s.send(hub, "devices/hub/Attic/status", "online", false)
+	s.send(hub, "devices/hub/Attic", "ON", true)
+	s.send(hub, "devices/hub/Attic", "OFF", false)
+	s.showsValue("Attic", "Smoke off with 0 points")
+	s.ctl("watch-device", values{"all": "detectors", "interval": "1s"})
+	for _, name := range []string{"Attic", "Hall"} {
+		s.ctl("watch-device", values{"device": name, "silent": "1s", "interval": "1s"})
+	}
+	s.probeSays("home: detectors", smoke)
+	s.probeSays("device declared:hub/Hall", "its gateway says that it is offline")
+	s.probeSays("device declared:hub/Attic", "")
+
+	matching := func(r monitorpart.RunInfo) string { return r.Message }
+	s.loseHistory()
+	s.probeSays("device declared:hub/Hall", "its availability is unknown on this node")
+	s.probeSays("device declared:hub/Attic", "")
+	answers(s, "run-probe", values{"probe": "home: detectors"}, smoke, matching)
+	s.restartWithout("declarations.jsonl", "history")
+	answers(s, "run-probe", values{"probe": "home: detectors"}, smoke, matching)
+}
+
+// restartWithout restarts a single node without some of its files, and connects the user hub.
+func (s *site) restartWithout(names ...string) *client.Client {
+	s.stop()
+	for _, name := range names {
+		if err := os.RemoveAll(filepath.Join(s.dataOf(0), name)); err != nil {
+			s.t.Fatal(err)
+		}
+	}
+	s.start()
+	return s.dial(0, "hub", client.Options{ClientID: "hub"})
+}
+
+// loseHistory deletes the history until its queue no longer brings back the state of the device Hall.
+func (s *site) loseHistory() {
+	for round := range 10 {
+		hub := s.restartWithout("history")
+		last := fmt.Sprint("round", round)
+		s.declare(hub, "3", "Marker", `"p": "sensor", "name": "Last"`)
+		s.send(hub, "devices/hub/Marker", last, false)
+		s.showsValue("Marker", "Last "+last+" with 0 points")
+		var state string
+		answers(s, "device", values{"device": "Hall"}, "", func(d devices.DeviceDetail) string {
+			state = d.State
+			return ""
+		})
+		if state != "offline" {
+			return
+		}
+	}
+	s.t.Fatal("Hall is still offline without a history")
 }

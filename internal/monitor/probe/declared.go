@@ -22,6 +22,8 @@ type Declarations interface {
 	Known(after uint64, wants func(field string) bool) (all []Known, revision uint64)
 	// UnreadDetectors returns the topics and names of the detectors whose templates are not understood.
 	UnreadDetectors() []reading.Reading
+	// Began returns the time from which this node has heard all declarations.
+	Began() time.Time
 	// TopicOf returns the topic of a field, which may have wildcards, or "" if the field is not declared.
 	TopicOf(field string) string
 	// PayloadField returns the field that users see for a declared value on a topic.
@@ -107,17 +109,21 @@ func (r *Run) followDeclarations(t *deviceTable, now time.Time) error {
 	if revision == 0 {
 		return nil
 	}
+	began := r.declarations.Began()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.rule.declarations = revision
 	for _, v := range known {
-		if isDevice(filter, v.Topic) && !t.hasHeard(&v) {
+		if isDevice(filter, v.Topic) && !t.hasHeard(&v) && !t.rule.past.isStale(&v) {
 			r.noteValue(t, &v.Reading, now, true)
 		}
 	}
 	for _, d := range t.all {
 		o := d.Value
-		isRemoved := reading.IsDeclared(o.Field) && r.declarations.TopicOf(o.Field) == ""
+		isMissing := reading.IsDeclared(o.Field) && r.declarations.TopicOf(o.Field) == ""
+		o.wasDeclared = o.wasDeclared || !isMissing
+		isUnknown := o.Matched && !o.wasDeclared && max(d.Heard, d.Away) < began.UnixMilli() // older than this node
+		isRemoved := isMissing && !isUnknown
 		if isRemoved || r.distrusts(&reading.Reading{Quantity: o.quantity(), Topic: o.Topic, Path: o.Path}) {
 			r.endMatch(t, d, "the declaration of its device has changed", now)
 			o.Over = true

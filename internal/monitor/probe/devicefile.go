@@ -66,12 +66,13 @@ func (p *Probe) NeedsRewrite() bool {
 type durableState struct {
 	known, unheard, reported, gone bool
 	step                           uint8
+	told                           told
 	good, over                     bool // of an observation
 	replaced                       bool // the file has an earlier observation of the quantity
 }
 
 func (d *device) durableState() durableState {
-	s := durableState{known: true, unheard: d.Unheard, reported: d.Reported, gone: d.Gone, step: d.step}
+	s := durableState{known: true, unheard: d.Unheard, reported: d.Reported, gone: d.Gone, step: d.step, told: d.Told}
 	if d.Value != nil {
 		s.good = d.Value.GoodAt != 0
 		s.over = d.Value.Over

@@ -51,10 +51,11 @@ type device struct {
 	Retained bool          `json:"retained,omitempty"` // had a retained message, so there should be one
 	Unheard  bool          `json:"unheard,omitempty"`  // not even a retained message was received
 	Value    *observation  `json:"value,omitempty"`    // only in the table of a rule
+	Told     told          `json:"told,omitzero"`      // only in the table of a watch
 
 	named   bool         // listed in the configuration
 	fresh   bool         // sent a message on the current connection
-	seen    bool         // a live or retained message arrived on the current connection
+	seen    bool         // any message arrived on the current connection; in a watch, Told is from this node
 	gaps    [7]uint32    // last intervals between messages in ms, oldest first; 0 if unknown
 	unclear bool         // its state message was not understood
 	step    uint8        // see noteAbsence

@@ -19,8 +19,9 @@ import (
 // Known is the newest value that a broker has of a quantity, apart from its retained messages.
 type Known struct {
 	reading.Reading
-	At       time.Time
-	MayBeOld bool // the broker does not hear all messages of the topic
+	At           time.Time
+	MayBeOld     bool // the broker does not hear all messages of the topic
+	OnlyRetained bool // it is older than the history, and later messages may have been forgotten
 }
 
 // Values returns the known values that a rule covers. ready is false while the broker is still reading them.
@@ -107,13 +108,11 @@ func (x *rulePast) admit(values []reading.Reading, m *packet.Publish, at time.Ti
 // isStaleCopy follows the retained message of a quantity. It reports whether m is a copy of a retained message that
 // the rule has seen contradicted.
 func (x *rulePast) isStaleCopy(key string, m *packet.Publish, isBad bool, age time.Duration) bool {
-	before, isKnown := x.retained[key]
 	if !m.Retain() {
-		if isKnown && before.isBad != isBad && len(x.stale) < maxStale {
-			x.stale[before.hash] = true
-		}
+		x.noteNewer(key, isBad)
 		return false
 	}
+	before, isKnown := x.retained[key]
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(key)) // never fails
 	_, _ = h.Write(m.Payload())
@@ -127,6 +126,18 @@ func (x *rulePast) isStaleCopy(key string, m *packet.Publish, isBad bool, age ti
 	delete(x.stale, before.hash)
 	delete(x.stale, now.hash)
 	return false
+}
+
+// isStale reports whether a known value comes from a retained message that the rule has seen contradicted.
+func (x *rulePast) isStale(v *Known) bool {
+	return v.OnlyRetained && x.stale[x.retained[keyOf(v.Quantity)].hash]
+}
+
+// noteNewer marks the retained message of a quantity as stale if a newer value contradicts it.
+func (x *rulePast) noteNewer(key string, isBad bool) {
+	if before, isKnown := x.retained[key]; isKnown && before.isBad != isBad && len(x.stale) < maxStale {
+		x.stale[before.hash] = true
+	}
 }
 
 func (x *rulePast) noteCleared(topic string) {
@@ -169,6 +180,9 @@ func (r *Run) catchUp(t *deviceTable, now time.Time) {
 	}
 	for _, v := range known {
 		key := keyOf(v.Quantity)
+		if verdict := r.judge(&v.Reading); verdict >= good && !v.MayBeOld && !x.heard[key] {
+			x.noteNewer(key, verdict == bad)
+		}
 		switch {
 		case v.MayBeOld && !x.isNew, r.distrusts(&v.Reading):
 		case t.hasHeard(&v):
@@ -184,6 +198,7 @@ func (r *Run) catchUp(t *deviceTable, now time.Time) {
 	}
 	x.copies = nil
 	x.heard = nil
+	t.rule.Stale = x.rememberStale(now)
 }
 
 // hasHeard reports whether the rule has heard a known value, or a newer one. mu is held.

@@ -59,7 +59,8 @@ type observation struct {
 	Matched bool          `json:"matched,omitempty"`
 	Over    bool          `json:"over,omitempty"` // the entry stays only until the file knows of its end
 
-	identified bool // Options.Identify was asked
+	identified  bool // Options.Identify was asked
+	wasDeclared bool // this node has had its declaration
 }
 
 // ruleTable is the part of a deviceTable that only rules use.

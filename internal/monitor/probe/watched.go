@@ -20,6 +20,9 @@ type Sighting struct {
 	Name    string    // the device's current name; empty means Options.OneDevice
 	ID      string    // its current ID in the list of devices; empty if a rename cannot change the ID
 
+	// Availability is set for a declared device whose gateway is not offline.
+	Availability *Availability
+
 	// The remaining fields describe a device that is not present.
 	Since       time.Time // start of the absence; zero if unknown
 	Alive       bool      // the device was present until Since
@@ -46,6 +49,7 @@ func watch(ctx context.Context, r *Run) error {
 	defer t.mu.Unlock()
 	t.since = cmp.Or(t.since, r.created) // the broker has watched the device before the first run
 	d := t.watched(r.oneDevice, now)
+	d.recallAvailability(&x)
 	t.noteSighting(r.oneDevice, d, &x, now)
 	gone := t.time(now) - d.Listened - now.Sub(cmp.Or(x.At, now))
 	if !x.Present && !x.Covered && gone > r.Silent {

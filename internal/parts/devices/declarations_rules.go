@@ -39,6 +39,13 @@ func (a ruleDeclarations) ListedName(topic string) string {
 	return strings.TrimPrefix(topic, zigbeeBase)
 }
 
+func (a ruleDeclarations) Began() time.Time {
+	d := a.values.declarations
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return time.UnixMilli(d.period.Began)
+}
+
 func (a ruleDeclarations) TopicOf(field string) string {
 	if e := a.values.index().Entity(field); e != nil {
 		return e.Topic
@@ -78,7 +85,8 @@ func (a ruleDeclarations) Known(after uint64, wants func(field string) bool) (al
 	for _, v := range f.Declared(wants) {
 		// Without a history, the rule itself may have heard a newer value.
 		if f.keeps(v.Topic) || after == 0 {
-			all = append(all, probe.Known{Reading: f.presentReading(v), At: v.At})
+			onlyRetained := v.Source == current.Retained && f.keeps(v.Topic)
+			all = append(all, probe.Known{Reading: f.presentReading(v), At: v.At, OnlyRetained: onlyRetained})
 		}
 	}
 	return all, revision

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
 	"github.com/myelin-mqtt/myelin/internal/observe/declared"
 )
@@ -16,6 +17,8 @@ type declaredPart struct {
 	entities    []*declared.Entity
 	topics      []string // of its values
 	hasDetector bool
+
+	availability *probe.Availability // nil unless it is watched
 }
 
 func (e *entry) declared() *declaredPart {
@@ -55,6 +58,7 @@ func (a *API) addDeclared(r *roster) declared.Values {
 	for _, sender := range slices.Sorted(maps.Keys(bySender)) {
 		j.addDevices(sender, bySender[sender])
 	}
+	j.addAvailability(a.values.keeps)
 	return j.values
 }
 

@@ -3,6 +3,8 @@ package devices
 import (
 	"cmp"
 	"context"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -11,6 +13,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/observe/declared"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
@@ -76,7 +79,36 @@ func (a *API) sight(ctx context.Context, s *api.Server, id string, limit time.Du
 		x.ID = e.id()
 	}
 	x.Covered = f.CutOff && e.parent != 0 && r.all[e.parent-1].isWatchedWithin(limit)
+	if e.source == fromDeclaration && !f.CutOff {
+		x.Availability = e.declared().availability
+	}
 	return x, nil
+}
+
+// addAvailability notes what the watches of declared devices must remember.
+func (j *declaredJoin) addAvailability(isHeard func(topic string) bool) {
+	for d, row := range j.rowOf {
+		if e := &j.all[row]; e.source == fromDeclaration && isWatched(d, j.watched) {
+			e.declared().availability = j.availabilityOf(e, isHeard)
+		}
+	}
+}
+
+// availabilityOf names the source that has given a device its state for the longest time, and those without a value.
+func (j *declaredJoin) availabilityOf(e *entry, isHeard func(topic string) bool) *probe.Availability {
+	x := new(probe.Availability)
+	text := map[judge.State]string{judge.Online: declared.On, judge.Offline: declared.Off}[e.told]
+	for _, field := range slices.Sorted(maps.Keys(declared.SourcesOfState(e.declared().entities))) {
+		source := j.declarations.Entity(field)
+		switch v := j.values[field]; {
+		case source == nil || !isHeard(source.Topic):
+		case v == nil:
+			x.Lacking = append(x.Lacking, field)
+		case v.Text == text && (x.Source == "" || v.Changed.Before(j.values[x.Source].Changed)):
+			x.Source = field
+		}
+	}
+	return x
 }
 
 // followRenames fills r.renamed: it maps the id under which a watch was stored to the device that has the
