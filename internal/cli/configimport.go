@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -25,7 +26,7 @@ func importCommand(p Process) *cobra.Command {
 			"output or a new file.\n\n" +
 			"The result never allows anything that Mosquitto refuses. A listener that would be more open is left out; if none is\n" +
 			"left, nothing is written and the exit code is 1. Lines without a counterpart, or with another meaning, are listed on\n" +
-			"standard error and at the end of the new file, with alternatives.\n\n" +
+			"standard error and in the new file, with alternatives.\n\n" +
 			"The new file refers to the old files of passwords, access rules, certificates and keys. Paths in the official container\n" +
 			"image are searched beside FILE; for other containers, --root names a folder with their files. The new file has the\n" +
 			"permissions of FILE. If the listeners have different access rules, --output also writes a file with the rules of each.\n\n" +
@@ -59,6 +60,12 @@ func importFile(c *cobra.Command, parts []part.Part, file string, o mosquitto.Op
 	case err != nil:
 		return err
 	}
+	if sections := optionalSections(parts); r.YAML != nil && sections != "" {
+		r.YAML = append(r.YAML, optionalHeading+sections...)
+		if _, err := io.WriteString(c.ErrOrStderr(), optionalNote); err != nil {
+			return err
+		}
+	}
 	result := mosquitto.File{Name: o.Output, Text: slices.Concat(r.YAML, r.Users), Secret: r.YAML == nil}
 	if o.Output == "" {
 		if _, err := c.OutOrStdout().Write(result.Text); err != nil {
@@ -77,6 +84,30 @@ func importFile(c *cobra.Command, parts []part.Part, file string, o mosquitto.Op
 		return err
 	}
 	return checkImported(c.ErrOrStderr(), parts, o.Output)
+}
+
+const (
+	optionalNote = "myelin: history and monitor are off; to turn them on, uncomment their sections at the end of the new file\n" +
+		"    history: charts, and the values and alarms that devices do not retain, such as smoke\n" +
+		"    monitor: alerts on devices, their values and the broker\n"
+	optionalHeading = "\n# Uncomment `history` to see the values and alarms that devices do not retain, and `monitor` to get alerts.\n" +
+		"# The history does not work with `durability: memory`.\n" +
+		"# If each listener needs a login, rules on values also need `identity: {enabled: true}`, which gives the monitor one.\n"
+)
+
+// optionalSections returns the sections history and monitor that `myelin init` writes, commented out.
+func optionalSections(parts []part.Part) string {
+	var text strings.Builder
+	for _, p := range part.Settings(parts) {
+		if p.Section != "history" && p.Section != "monitor" {
+			continue
+		}
+		text.WriteString("\n")
+		for line := range strings.Lines(p.First) {
+			text.WriteString("# " + line)
+		}
+	}
+	return text.String()
 }
 
 // createAll creates either all of the files or none of them. A file with secrets is readable only by its owner. The
