@@ -19,6 +19,14 @@ type Device struct {
 	declarations []*Declaration
 }
 
+// Topics returns the topics of its declarations.
+func (device *Device) Topics() (all []string) {
+	for _, d := range device.declarations {
+		all = append(all, d.Topic)
+	}
+	return all
+}
+
 // groupDevices sets the devices of the declarations, which are given newest first.
 func (x *Index) groupDevices(all []*Declaration) {
 	type identifier struct {

@@ -44,6 +44,7 @@ type DeviceDetail struct {
 	Settings   *users.DeviceLogin `json:"settings,omitempty" doc:"What it needs to connect, without the password, and what it may do."`
 	Denied     *DeviceDenials     `json:"denied,omitempty"`
 	Watch      *DeviceWatch       `json:"watch,omitempty" doc:"The parameters of add-probe for its watch. watch-device needs only its id."`
+	Removal    []RemovalStep      `json:"removal,omitempty" doc:"The steps that remove it."`
 	CanWatch   bool               `json:"can_watch,omitempty" doc:"Its watch can be stored."`
 	CanRule    bool               `json:"can_rule,omitempty" doc:"Rules on its values can be stored."`
 }
@@ -211,6 +212,7 @@ func (a *API) device(ctx context.Context, s *api.Server, in *deviceIn) (DeviceDe
 			d.Settings = &login
 		}
 	}
+	d.Removal = a.removalOf(&d, r, e)
 	d.Denied = a.denials(ctx, s, r, e, report)
 	return d, nil
 }

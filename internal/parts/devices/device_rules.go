@@ -58,10 +58,8 @@ func (a *API) storedRules() []monitor.StoredProbe {
 func (a *API) rulesOf(r *roster, e *entry) []DeviceRule {
 	m := a.runningMonitor()
 	stored := slices.DeleteFunc(a.storedRules(), func(p monitor.StoredProbe) bool {
-		if i := r.declaredAt(cmp.Or(p.Field...)); i >= 0 { // it may have been renamed
-			p.Device = r.all[i].id()
-		}
-		return p.Device != "" && p.Device != e.id()
+		id := r.deviceOfRule(p)
+		return id != "" && id != e.id()
 	})
 	if m == nil || len(stored) == 0 || e.isAtOtherBroker() {
 		return nil

@@ -50,6 +50,7 @@ type entry struct {
 	told      judge.State // see judge.Facts
 	state     judge.State // applyVerdict sets this and attention
 	attention judge.Attention
+	tier      tier
 	group     bool
 	session   bool
 	sleeps    bool // a guess, see judge.Stay
@@ -312,6 +313,9 @@ func (a *API) join(ctx context.Context, s *api.Server, reports []nodeReport, per
 	r.addRefusalsAtHosts()
 	for i := range r.all {
 		r.all[i].applyVerdict(r.at)
+	}
+	if a.values != nil {
+		r.setTiers(a.values.settings().Keep, a.storedRules())
 	}
 	r.listFindings()
 	r.clients = nil

@@ -24,7 +24,7 @@ type listIn struct {
 	Probe  string `query:"probe" doc:"Only those that this probe watches, or that match this rule; * matches any part of a name."`
 	From   string `query:"from" doc:"Only those that have gone offline or silent at this time or later, such as 2026-12-20T08:00:00Z."`
 	To     string `query:"to" doc:"Only those that have done so at this time or earlier. Within an outage of broken connections, those that disconnected are left out."`
-	Flat   bool   `query:"flat" doc:"List each device by itself. Otherwise, unless devices are selected, up to three children follow their parent. With problems first, a device that needs attention stands alone."`
+	Flat   bool   `query:"flat" doc:"List each device by itself. Otherwise, unless devices are selected, up to three children follow their parent. With problems first, a device that needs attention or is dormant stands alone."`
 	Values bool   `query:"values" doc:"Add the latest values and the last 24 hours of each device. This reads the history."`
 	Limit  int    `query:"limit" def:"50" doc:"Maximum number, 1 to 1000."`
 	Offset int    `query:"offset" doc:"Number of rows to skip. A cursor replaces it."`
@@ -163,14 +163,16 @@ func (in *listIn) shows(e *entry) bool {
 // shownChildren is how many children a nested list shows below each parent.
 const shownChildren = 3
 
-// lifts reports whether a device is listed among the problems at the top. No healthy device stands before a problem,
-// so such a device does not follow its parent, and its children do not follow it.
-func (in *listIn) lifts(e *entry) bool { return in.Sort == "problems" && e.attention != judge.Fine }
+// detaches reports whether a device is listed among the problems at the top, or among the dormant devices at the end.
+// Such a device does not follow its parent, and its children do not follow it.
+func (in *listIn) detaches(e *entry) bool {
+	return in.Sort == "problems" && (e.attention != judge.Fine || e.tier == dormant)
+}
 
 // childrenBelow returns the children that follow a parent in a nested list, and how many the list leaves out.
 func (r *roster) childrenBelow(parent *entry, in *listIn) (shown []*entry, more int) {
-	children := slices.DeleteFunc(slices.Clone(parent.children()), func(i int32) bool { return in.lifts(&r.all[i]) })
-	if len(children) > 0 && !in.lifts(parent) {
+	children := slices.DeleteFunc(slices.Clone(parent.children()), func(i int32) bool { return in.detaches(&r.all[i]) })
+	if len(children) > 0 && !in.detaches(parent) {
 		shown = r.first(children, shownChildren, r.sortKey(in.Sort))
 	}
 	return shown, len(children) - len(shown)
@@ -277,7 +279,7 @@ func (r *roster) list(in *listIn, admin bool) (list DeviceList, entries []*entry
 		if !e.group {
 			list.Counts.add(e)
 		}
-		if nested && e.parent != 0 && !in.lifts(e) { // a child is shown below its parent
+		if nested && e.parent != 0 && !in.detaches(e) { // a child is shown below its parent
 			continue
 		}
 		if !nested && (e.group || !in.shows(e)) {

@@ -57,6 +57,9 @@ func (r *roster) sortKey(order string) func(*entry) int64 {
 		return r.lastSeenKey
 	}
 	return func(e *entry) int64 {
+		if e.tier != ordinary {
+			return -int64(e.tier)
+		}
 		if e.isOnline() {
 			return 2 * int64(e.gravity(r.at))
 		}

@@ -22,6 +22,7 @@ type DeviceRow struct {
 	Problem   *DeviceProblem `json:"problem,omitempty" show:"json"`
 	Cause     string         `json:"cause,omitempty" doc:"Why it went offline, as in a presence message. If its state is refused: why it is refused."`
 	Asleep    bool           `json:"probably_asleep,omitempty" show:"json" doc:"Its last connection broke within a day, as those of a device that sleeps do. It is a guess."`
+	Dormant   bool           `json:"dormant,omitempty" show:"json" doc:"Only its messages are known, the last is older than history.keep, and it is neither watched nor a detector."`
 	Matches   []DeviceMatch  `json:"matches,omitempty" show:"json" doc:"Its values that match a rule."`
 
 	Kind      string `json:"kind,omitempty" wide:"1"`
@@ -87,7 +88,7 @@ func (r *roster) row(e *entry, admin bool) DeviceRow {
 	x := DeviceRow{
 		ID: e.id(), Name: e.name, Type: sourceNames[e.source], State: e.state.String(), Since: timeOf(e.Since),
 		Attention: e.attention.String(), Cause: e.cause, User: api.Shorten(e.User), ClientID: e.ID, Address: e.Address,
-		Group: e.group, Children: len(e.children()), Waiting: e.Waiting, Messages: e.Messages,
+		Group: e.group, Children: len(e.children()), Waiting: e.Waiting, Messages: e.Messages, Dormant: e.tier == dormant,
 	}
 	if e.state != judge.Online && e.cause != store.BrokerFailed { // after a crash, lastSeen is the next start
 		x.LastSeen = timeOf(e.lastSeen)

@@ -15,10 +15,12 @@ import (
 
 // summary describes the whole fleet, regardless of a list's filters.
 type summary struct {
-	Roles  []DeviceRole  `json:"roles,omitempty" doc:"The 20 most frequent first roles. Only for administrators."`
+	Roles  []DeviceRole  `json:"roles,omitempty" doc:"The 20 most frequent first roles, without dormant devices. Only for administrators."`
 	Causes []DeviceCause `json:"causes,omitempty" doc:"Why devices need attention, the worst first; at most 20."`
 	Common *DevicesAlike `json:"common,omitempty" doc:"What the devices that need attention have in common, if there are at least 3."`
 	Outage *DevicesAlike `json:"outage,omitempty" doc:"The most devices that went offline together in the last 24 hours, and still are. Those whose connections broke count first."`
+
+	Dormant DeviceCounts `json:"dormant,omitzero" doc:"The dormant devices of the whole list."`
 
 	Findings  int        `json:"findings,omitempty" doc:"Number of all findings that trouble lists, also those that need no attention, without health checks."`
 	Strangers []Stranger `json:"strangers,omitempty" doc:"Clients that were refused in the last hour, and are no devices; at most 100."`
@@ -87,6 +89,10 @@ func (r *roster) summarize(admin bool) (s summary) {
 	for i := range r.all {
 		e := &r.all[i]
 		if e.group || !e.visibleTo(admin) {
+			continue
+		}
+		if e.tier == dormant {
+			s.Dormant.add(e)
 			continue
 		}
 		devices = append(devices, int32(i))

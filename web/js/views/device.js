@@ -19,6 +19,7 @@ import { activity } from './device-activity.js'
 import { alert, heardBy } from './device-alert.js'
 import { block } from './device-block.js'
 import { details, detailsNeeds, showsDetails } from './device-details.js'
+import { removal } from './device-removal.js'
 import { values } from './device-values.js'
 import { waiting } from './device-waiting.js'
 
@@ -123,7 +124,7 @@ function listed(it, user, found, answers, page) {
       page.has('broker') &&
       actions({ device: it, client, id: found.client, user: it.type === 'user' ? user : undefined }, page),
   })
-  if (!page.has('broker')) return [top, h('div.alone', probes)]
+  if (!page.has('broker')) return [top, h('div.alone', probes, removal(it, page))]
   return [
     top,
     faultNotes(answers, page.now),
@@ -158,6 +159,7 @@ function listed(it, user, found, answers, page) {
             deviceLink(page, { id: it.parent, name: it.parent_name ?? '' }),
             ', which has the password, the permissions and the waiting messages.',
           ),
+        removal(it, page),
       ),
     ),
   ]

@@ -129,8 +129,11 @@ export default view({
  * @param {List} list @param {List | undefined} flat @param {Page} page @returns {List}
  */
 function unfold(list, flat, page) {
+  const last = selection(page.at).sort === 'problems' ? list.dormant : undefined
   const unfolded =
-    list.counts.all <= perPage && !list.offset && list.items.some((it) => it.more && isNested(it, page))
+    list.counts.all - (last?.all ?? 0) <= perPage &&
+    !list.offset &&
+    list.items.some((it) => it.more && isNested(it, page))
   if (unfolded !== page.memory.unfolded) page.remember({ unfolded })
   if (!unfolded || !flat) return list
   const nested = flat.items.filter((it) => isNested(it, page))
@@ -143,8 +146,8 @@ function unfold(list, flat, page) {
 /** Whether a row follows its parent. @param {Row} it @param {Page} page */
 function isNested(it, page) {
   const { match, show, sort, parent, probe, role, to } = selection(page.at)
-  const isLifted = sort === 'problems' && it.attention
-  return Boolean(it.parent) && !isLifted && show === 'all' && !(match || parent || probe || role || to)
+  const isDetached = sort === 'problems' && (it.attention || it.dormant)
+  return Boolean(it.parent) && !isDetached && show === 'all' && !(match || parent || probe || role || to)
 }
 
 /** @param {Answer<'/listeners'> | undefined} listeners @param {Page} page */

@@ -97,8 +97,17 @@ export function lastAttempt(last, page) {
   )
 }
 
+/** Counts the devices that are not dormant. @param {Devices} list */
+export const counted = ({ counts, dormant }) => ({
+  ...counts,
+  all: counts.all - (dormant?.all ?? 0),
+  online: counts.online - (dormant?.online ?? 0),
+  offline: counts.offline - (dormant?.offline ?? 0),
+})
+
 /** @param {Devices} all @param {Devices['items']} named all of them, if they are few @param {Page} page */
-export function whoIsOnline({ counts, roles }, named, page) {
+export function whoIsOnline(all, named, page) {
+  const counts = counted(all)
   const title =
     counts.all === 1
       ? `The device is ${counts.online ? 'online' : 'offline'}`
@@ -107,8 +116,11 @@ export function whoIsOnline({ counts, roles }, named, page) {
         : `${count(counts.online)} of ${count(counts.all)} devices ${counts.online === 1 ? 'is' : 'are'} online`
   return h(
     'section.online',
-    titled(title, h('a', { href: page.link('devices') }, 'Show list')),
-    counts.all <= mostNames ? names(named, page) : byRole(roles ?? [{ ...counts, role: '' }], page),
+    titled(
+      counts.all ? title : 'No device was heard recently',
+      h('a', { href: page.link('devices') }, 'Show list'),
+    ),
+    counts.all <= mostNames ? names(named, page) : byRole(all.roles ?? [{ ...counts, role: '' }], page),
   )
 }
 

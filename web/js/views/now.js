@@ -6,7 +6,7 @@ import { detectorOffer } from '../parts/alert-me.js'
 import { button, linkButton } from '../parts/controls.js'
 import { join, listed, probeList, probeQueries } from '../parts/probe-list.js'
 import { view } from '../view.js'
-import { brokerColumn, connectTo, lastAttempt, mostNames, whoIsOnline } from './now-broker.js'
+import { brokerColumn, connectTo, counted, lastAttempt, mostNames, whoIsOnline } from './now-broker.js'
 import { concernRow } from './now-concerns.js'
 import { brokerVerdict, otherProbes, verdict } from './now-verdict.js'
 
@@ -26,7 +26,7 @@ export default view({
   draw(answers, page) {
     const { devices, named, listeners } = answers
     const { shown, dismissed } = concerns(answers, page.now)
-    const wanted = { alone: !page.has('broker'), many: (devices?.counts.all ?? 0) > mostNames }
+    const wanted = { alone: !page.has('broker'), many: !!devices && counted(devices).all > mostNames }
     if (Object.entries(wanted).some(([key, value]) => value !== page.memory[key])) page.remember(wanted)
 
     const all = join(answers.probes?.items ?? [], answers.day, answers.figures)
@@ -46,7 +46,7 @@ export default view({
       const problems = answers.problems?.items ?? []
       return [heading(verdict(all, problems), otherProbes(all, problems)), rows, probeList(all, page)]
     }
-    const few = (!wanted.many && named?.items) || []
+    const few = (!wanted.many && named?.items.filter((it) => !it.dormant)) || []
     const [title, lead] = brokerVerdict(shown, probes, bells, devices)
     const add = page.may('admin') && page.has('stored_users')
     if (devices?.counts.all === 0)
