@@ -92,7 +92,7 @@ const (
 		"    monitor: alerts on devices, their values and the broker\n"
 	optionalHeading = "\n# Uncomment `history` to see the values and alarms that devices do not retain, and `monitor` to get alerts.\n" +
 		"# The history does not work with `durability: memory`.\n" +
-		"# If each listener needs a login, rules on values also need `identity: {enabled: true}`, which gives the monitor one.\n"
+		"# If each listener needs a login, rules on values need one more step: see docs/start/from-mosquitto.md.\n"
 )
 
 // optionalSections returns the sections history and monitor that `myelin init` writes, commented out.
