@@ -125,6 +125,9 @@ func (f *feed) start(dir string, log *slog.Logger) (stop func()) {
 	file := &alarmFile{lineFile[current.Memo]{name: filepath.Join(dir, "alarms.jsonl"), holds: "alarms", log: log}}
 	declarations := &lineFile[declarationLine]{name: filepath.Join(dir, "declarations.jsonl"), holds: "declarations", log: log}
 	f.file = newValueFile(dir, log)
+	if f.hasHistory() {
+		f.loadSigns()
+	}
 	readUntil := f.declarations.load(declarations)
 	f.started = time.Now().UnixMilli()
 	f.filled.Store(!f.hasHistory())

@@ -30,9 +30,10 @@ type valueFile struct {
 	next        time.Time // the earliest time for another periodic write
 }
 
-// valueLine is a line of the file. The first line has only the time of saving.
+// valueLine is a line of the file. The first line has the time of saving. Signs of life follow, and then the values.
 type valueLine struct {
-	SavedAt int64 `json:"saved,omitempty"` // in Unix milliseconds
+	SavedAt int64       `json:"saved,omitempty"` // in Unix milliseconds
+	Zigbee  *savedSigns `json:"zigbee,omitempty"`
 	current.Saved
 }
 
@@ -48,6 +49,24 @@ func newValueFile(data string, log *slog.Logger) valueFile {
 	return valueFile{lineFile: lineFile[valueLine]{name: name, holds: "values", log: log}}
 }
 
+// loadSigns reads the beginning of the file.
+func (f *feed) loadSigns() {
+	ctx, stop := context.WithCancel(context.Background())
+	defer stop()
+	var saved time.Time
+	f.file.load(ctx, func(line valueLine) bool {
+		switch {
+		case line.SavedAt != 0:
+			saved = time.UnixMilli(line.SavedAt)
+		case line.Zigbee != nil:
+			f.declarations.api.restoreSigns(line.Zigbee, saved)
+		default:
+			stop()
+		}
+		return true
+	})
+}
+
 // loadValues adds the saved values to the table, unless it has them. The declarations must be known.
 func (f *feed) loadValues(ctx context.Context) {
 	file := &f.file
@@ -58,6 +77,8 @@ func (f *feed) loadValues(ctx context.Context) {
 	file.load(ctx, func(line valueLine) bool {
 		if line.SavedAt != 0 {
 			file.saved = time.UnixMilli(line.SavedAt)
+		}
+		if line.SavedAt != 0 || line.Zigbee != nil {
 			return true
 		}
 		return f.Restore(&line.Saved, func(v *current.Value) bool {
@@ -124,9 +145,20 @@ func (f *feed) saveValues() {
 	}
 	file.hasExcluded = false
 	file.removals = f.Removals()
+	head := []valueLine{{SavedAt: now.UnixMilli()}}
+	for _, signs := range f.declarations.api.signsToSave(f) {
+		head = append(head, valueLine{Zigbee: &signs})
+	}
 	file.write(func(yield func(valueLine) bool) {
-		if yield(valueLine{SavedAt: now.UnixMilli()}) {
-			f.Save(f.lastingValues())(func(s current.Saved) bool { return yield(valueLine{Saved: s}) })
+		for _, line := range head {
+			if !yield(line) {
+				return
+			}
+		}
+		for s := range f.Save(f.lastingValues()) {
+			if !yield(valueLine{Saved: s}) {
+				return
+			}
 		}
 	})
 	if info, err := os.Stat(file.name); err == nil && !file.failed {

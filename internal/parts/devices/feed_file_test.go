@@ -1,6 +1,7 @@
 package devices
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"os"
@@ -196,6 +197,24 @@ func TestForgottenDevicesReturnOnce(t *testing.T) {
 			s.expect(want)
 			s.declarations.remove(func(*declared.Declaration) bool { return true })
 			s.restart(func() {})
+		}
+	})
+}
+
+func TestARepeatIsNoSignOfLifeAfterARestart(t *testing.T) {
+	withSavingFeed(t, func(s *savingFeed) {
+		var first time.Time
+		for _, name := range []string{"door", "gate"} { // a rename repeats the state
+			list := fmt.Appendf(nil, `[{"friendly_name":%q,"ieee_address":"0x1","type":"EndDevice"}]`, name)
+			s.check(s.broker.Publish(s.t.Context(), broker.Message{Topic: zigbeeBase + gatewayList, Payload: list, Retain: true}))
+			s.check(s.broker.Publish(s.t.Context(), broker.Message{Topic: zigbeeBase + name, Payload: []byte("{}"), Retain: true}))
+			time.Sleep(time.Second)
+			s.restart(func() {})
+			heard := s.declarations.api.signsToSave(s.feed)[0].Devices[0].Heard
+			first = cmp.Or(first, heard)
+			if heard.IsZero() || !heard.Equal(first) {
+				s.t.Errorf("%s: got the sign of life %v, want %v", name, heard, first)
+			}
 		}
 	})
 }

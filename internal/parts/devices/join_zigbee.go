@@ -71,7 +71,15 @@ func saysOnline(payload []byte) bool {
 
 // addZigbee adds the devices of each zigbee2mqtt gateway. gateways holds each gateway's last connection, by base topic.
 func (a *API) addZigbee(ctx context.Context, r *roster, b *broker.Broker, gateways map[string]*visit) {
-	others := slices.DeleteFunc(slices.Sorted(maps.Keys(gateways)), func(base string) bool { return base == zigbeeBase })
+	for _, base := range a.updateZigbee(ctx, b, slices.Sorted(maps.Keys(gateways)), r.at) {
+		r.addNetwork(b, base, a.joined.zigbee[base], r.gateway(base, gateways[base]))
+	}
+}
+
+// updateZigbee reads the lists and the signs of life of the default base topic and the given ones. It returns the base
+// topics that have a list. The caller holds a.joined.mu.
+func (a *API) updateZigbee(ctx context.Context, b *broker.Broker, bases []string, now time.Time) (listed []string) {
+	others := slices.DeleteFunc(bases, func(base string) bool { return base == zigbeeBase })
 	before := a.joined.zigbee
 	a.joined.zigbee = map[string]*zigbeeCache{}
 	for _, base := range append(others, zigbeeBase) { // the last one takes a user that no other has taken
@@ -81,8 +89,8 @@ func (a *API) addZigbee(ctx context.Context, r *roster, b *broker.Broker, gatewa
 			continue
 		}
 		z := before[base]
-		ofList, youngList := editionOf(list, r.at)
-		ofInfo, youngInfo := editionOf(info, r.at)
+		ofList, youngList := editionOf(list, now)
+		ofInfo, youngInfo := editionOf(info, now)
 		if z == nil {
 			z = new(zigbeeCache)
 		}
@@ -95,8 +103,9 @@ func (a *API) addZigbee(ctx context.Context, r *roster, b *broker.Broker, gatewa
 		}
 		a.joined.zigbee[base] = z
 		a.hearZigbee(ctx, b, base, &z.signs)
-		r.addNetwork(b, base, z, r.gateway(base, gateways[base]))
+		listed = append(listed, base)
 	}
+	return listed
 }
 
 // addNetwork adds the devices of one zigbee2mqtt gateway. gateway is the gateway's index in the roster, or -1.

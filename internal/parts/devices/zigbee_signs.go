@@ -39,7 +39,8 @@ type lastSign struct {
 	address string // IEEE
 	heard   time.Time
 	renamed time.Time
-	states  int // signsOfLife.states at its last message; 0 before the first state
+	saved   time.Time // an earlier run has judged the messages up to this time
+	states  int       // signsOfLife.states at its last message; 0 before the first state
 	hasSent bool
 }
 
@@ -100,7 +101,7 @@ func (s *signsOfLife) note(x signal) {
 }
 
 func (x *lastSign) hear(at time.Time) {
-	if at.After(x.heard) && at.Sub(x.renamed).Abs() > renameWithin {
+	if at.After(x.heard) && at.After(x.saved) && at.Sub(x.renamed).Abs() > renameWithin {
 		x.heard = at
 	}
 }
