@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/myelin-mqtt/myelin/client"
-	"github.com/myelin-mqtt/myelin/internal/parts/devices"
 	monitorpart "github.com/myelin-mqtt/myelin/internal/parts/monitor"
 	"github.com/myelin-mqtt/myelin/test/need"
 )
@@ -116,22 +115,23 @@ func (s *site) restartWithout(names ...string) *client.Client {
 	return s.dial(0, "hub", client.Options{ClientID: "hub"})
 }
 
-// loseHistory deletes the history until its queue no longer brings back the state of the device Hall.
+// loseHistory deletes the history until its queue no longer brings back the messages of Hall and Attic.
 func (s *site) loseHistory() {
 	for round := range 10 {
 		hub := s.restartWithout("history")
-		last := fmt.Sprint("round", round)
-		s.declare(hub, "3", "Marker", `"p": "sensor", "name": "Last"`)
-		s.send(hub, "devices/hub/Marker", last, false)
-		s.showsValue("Marker", "Last "+last+" with 0 points")
-		var state string
-		answers(s, "device", values{"device": "Hall"}, "", func(d devices.DeviceDetail) string {
-			state = d.State
-			return ""
+		last := fmt.Sprint("devices/hub/round", round)
+		for range 40 { // messages leave the queue only when the history writes them to a file
+			s.send(hub, "devices/hub/padding", strings.Repeat("x", 100<<10), false)
+		}
+		s.send(hub, last, "1", false)
+		var topics string
+		answers(s, "message-topics", values{"filter": "devices/#"}, "true", func(answer values) string {
+			topics = fmt.Sprint(answer)
+			return fmt.Sprint(strings.Contains(topics, last))
 		})
-		if state != "offline" {
+		if !strings.Contains(topics, "Hall") && !strings.Contains(topics, "Attic") {
 			return
 		}
 	}
-	s.t.Fatal("Hall is still offline without a history")
+	s.t.Fatal("the old messages return after each restart")
 }
