@@ -1,13 +1,12 @@
 package probe
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	"github.com/myelin-mqtt/myelin/internal/base/reading"
 	"github.com/myelin-mqtt/myelin/internal/dial/raw"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -128,8 +127,8 @@ type state struct {
 
 // saysOffline interprets a state message.
 func (p *Probe) saysOffline(text string) (bool, error) {
-	v := decodePayload(text)
 	if p.offline != nil {
+		v := decodePayload(text)
 		offline, err := p.offline.Holds(state{v, text})
 		if err != nil {
 			err = fmt.Errorf("%.40q (%s)", text, p.offline.Explain(err, state{v, text}))
@@ -139,17 +138,8 @@ func (p *Probe) saysOffline(text string) (bool, error) {
 	if text == "" {
 		return false, nil
 	}
-	if o, ok := v.(map[string]any); ok {
-		v = cmp.Or(o["state"], o["status"], o["online"], o["value"], v)
-	}
-	// Common wills are offline (Tasmota, ESPHome, zigbee2mqtt, Home Assistant), false (Shelly), disconnected and lost
-	// (Homie), connection lost (ESPEasy) and 0 (mqtt-smarthome). Frigate says stopped when it shuts down, and
-	// Z-Wave JS UI says dead of a node. A device that sleeps (Homie) or is asleep (Z-Wave) counts as online.
-	switch strings.ToLower(strings.TrimSpace(fmt.Sprint(v))) {
-	case "offline", "false", "0", "disconnected", "lost", "connection lost", "unavailable", "not_available", "dead", "down", "stopped":
-		return true, nil
-	case "online", "true", "1", "2", "connected", "ready", "init", "sleeping", "alert", "available", "alive", "up", "asleep", "awake":
-		return false, nil
+	if online, known := reading.SaysOnline([]byte(text)); known {
+		return !online, nil
 	}
 	return false, fmt.Errorf("%.40q", text)
 }

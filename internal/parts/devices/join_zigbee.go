@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/base/reading"
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
 )
 
@@ -63,10 +64,10 @@ func baseOf(will string) string {
 	return strings.Clone(strings.TrimSuffix(will, gatewayState))
 }
 
-// saysOnline reports whether a state message of zigbee2mqtt says "online", as plain text or in a JSON object.
+// saysOnline is reading.SaysOnline for callers that take an unknown state for offline.
 func saysOnline(payload []byte) bool {
-	var x struct{ State string }
-	return string(payload) == "online" || (json.Unmarshal(payload, &x) == nil && x.State == "online")
+	online, _ := reading.SaysOnline(payload)
+	return online
 }
 
 // addZigbee adds the devices of each zigbee2mqtt gateway. gateways holds each gateway's last connection, by base topic.

@@ -43,7 +43,7 @@ func newSeries(v *current.Value) DeviceSeries {
 
 // markOutdated marks a value if its sensor has failed since, or if it says that a device is online which has left.
 func (s *DeviceSeries) markOutdated(hasLeft bool) {
-	claimsOnline := strings.EqualFold(s.Value, "online") || (s.Name == "online" && s.Value == "true")
+	claimsOnline := reading.IsOnlineState(s.Name, s.Value) && saysOnline([]byte(s.Value))
 	if s.failed || (hasLeft && claimsOnline) {
 		s.Meaning = strings.TrimSpace(cmp.Or(s.Meaning, s.Value+" "+s.Unit)) + " (outdated)"
 	}
