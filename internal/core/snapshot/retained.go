@@ -30,7 +30,13 @@ type RetainedInfo struct {
 	Expiry  time.Duration // the rest of its expiry interval; 0: it does not expire
 	Size    int           // of the payload
 	Message func() *packet.Message
+
+	imported bool
 }
+
+// IsImported reports whether a message comes from the database of another broker. It is not a method, because
+// RetainedInfo is public.
+func IsImported(m *RetainedInfo) bool { return m.imported }
 
 // Each calls f for each unexpired retained message that matches filter, in topic order, until f returns false. An empty
 // filter selects all topics. If after is not empty, the listing starts after that topic.
@@ -100,7 +106,7 @@ func (r Retained) info(name string, m *packet.Publish, now uint32) RetainedInfo 
 	left, _ := m.Left(now)
 	return RetainedInfo{
 		Topic: name, QoS: m.QoS(), Since: r.Wall(m.At), Expiry: time.Duration(left) * time.Second,
-		Size: len(m.Payload()), Message: m.Message,
+		Size: len(m.Payload()), Message: m.Message, imported: store.IsImported(m),
 	}
 }
 

@@ -188,6 +188,16 @@ func StampIn(note []byte, lsn uint64, millis int64) Stamp {
 	return Stamp{cmp.Or(s.Millis, millis), cmp.Or(s.Position, lsn), s.Publisher}
 }
 
+// MarkImported returns a copy of a retained message that another broker has accepted. The mark is an empty Stamp, which
+// StampIn treats like none.
+func MarkImported(m *packet.Publish) *packet.Publish { return Stamp{}.On(m) }
+
+// IsImported reports whether m has the mark of MarkImported.
+func IsImported(m *packet.Publish) bool {
+	s, ok := ParseStamp(m.Note())
+	return ok && s == Stamp{}
+}
+
 // Pinned writes lsn into the stamp of a copy of m, so that the message keeps its position when it moves to another
 // store. It returns m itself if m has no stamp, or if the stamp already has a position.
 func Pinned(m *packet.Publish, lsn uint64) *packet.Publish {

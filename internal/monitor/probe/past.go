@@ -22,6 +22,7 @@ type Known struct {
 	At           time.Time
 	MayBeOld     bool // the broker does not hear all messages of the topic
 	OnlyRetained bool // it is older than the history, and later messages may have been forgotten
+	Imported     bool // only another broker has received it, so its retained copy must raise no alert
 }
 
 // Values returns the known values that a rule covers. ready is false while the broker is still reading them.
@@ -180,10 +181,14 @@ func (r *Run) catchUp(t *deviceTable, now time.Time) {
 	}
 	for _, v := range known {
 		key := keyOf(v.Quantity)
-		if verdict := r.judge(&v.Reading); verdict >= good && !v.MayBeOld && !x.heard[key] {
+		if verdict := r.judge(&v.Reading); verdict >= good && !v.MayBeOld && !v.Imported && !x.heard[key] {
 			x.noteNewer(key, verdict == bad)
 		}
 		switch {
+		case v.Imported:
+			if r.judge(&v.Reading) == bad {
+				delete(x.copies, key)
+			}
 		case v.MayBeOld && !x.isNew, r.distrusts(&v.Reading):
 		case t.hasHeard(&v):
 			delete(x.copies, key)

@@ -287,6 +287,7 @@ func (i *importer) retain(was contents, yield func(any) error) error {
 			i.countSkipped(1, "retained message", "the store has others for these topics")
 			continue
 		}
+		l.Made = store.MarkImported(l.Made) // its device may be long gone
 		if err := yield(&disk.RetainedLine{MessageLine: l}); err != nil {
 			return fmt.Errorf("retained message of topic %q: %w", l.Topic, err)
 		}

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
 )
 
@@ -403,5 +404,21 @@ func TestImportSkipsDamage(t *testing.T) {
 				t.Errorf("got %+v with faults %v, want Left = %+v and one fault = %t", r, r.Damage.Faults, x.left, !silent)
 			}
 		})
+	}
+}
+
+func TestRetainedMessagesAreMarkedAsImported(t *testing.T) {
+	dir := t.TempDir()
+	file := build(6).message(1, 0, "a", "on", [2]byte{1, 1}, "").retained(1).save(t)
+	if _, err := Import(t.Context(), file, dir, Options{}); err != nil {
+		t.Fatal(err)
+	}
+	e, err := disk.Open(disk.Options{Dir: dir, ReserveBytes: -1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer e.Close(t.Context())
+	if m := e.RetainedMessage("a"); m == nil || !store.IsImported(m) {
+		t.Errorf("got %v, want a message with the mark", m)
 	}
 }

@@ -79,7 +79,7 @@ func (t *Table) moveDeclared(g *group, e *entry) bool {
 		old.dateChange(e)
 		return false
 	}
-	if old != nil && old.text == e.text {
+	if old != nil && old.text == e.text && old.source != Imported {
 		e.detail.changed = min(e.detail.changed, old.detail.changed)
 	}
 	if before != g {

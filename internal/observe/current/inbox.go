@@ -120,7 +120,9 @@ func (t *Table) Offer(m Message) {
 // AddRetained parses a retained message at once. Its time may be rounded down to a second. It never replaces a message
 // of that time from another source.
 func (t *Table) AddRetained(m Message) {
-	m.Source = Retained
+	if !m.Source.IsRetained() {
+		m.Source = Retained
+	}
 	if HasValues(m.Topic, len(m.Payload)) {
 		t.merge(&numbered{m, beforeAll + t.inbox.number.Add(1)}, t.o.SenderOf(&m), false)
 	}

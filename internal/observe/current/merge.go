@@ -121,8 +121,8 @@ func (e entry) with(r *reading.Reading) entry {
 	}
 	switch r.Detection() {
 	case reading.Alarm:
-		e.alarm = true
-		e.remembered = true
+		e.alarm = e.source != Imported
+		e.remembered = e.remembered || e.alarm
 	case reading.Unclear:
 		e.kind = isUnclear
 	}

@@ -22,7 +22,11 @@ const (
 	Unrecorded               // the history has lost the message, or the value is a stored alarm
 	Retained                 // the broker has retained the message; newer ones may be unknown
 	Glimpsed                 // the broker listens to the sender only for a while
+	Imported                 // like Retained, but another broker has received it, so it is no alarm and no sign of life
 )
+
+// IsRetained reports whether a message was read from the retained messages.
+func (s Source) IsRetained() bool { return s == Retained || s == Imported }
 
 // Message is a message that the broker has accepted. The table does not change its payload.
 type Message struct {

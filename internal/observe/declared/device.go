@@ -81,7 +81,7 @@ type State struct {
 }
 
 func (all Values) state(e *Entity) State {
-	if v := all[e.Field]; v != nil && !v.Raw {
+	if v := all[e.Field]; v != nil && !v.Raw && v.Source != current.Imported {
 		return State{v.Text, v.Changed}
 	}
 	return State{}
@@ -118,20 +118,28 @@ func (all Values) Available(e *Entity) (latest State) {
 	return latest
 }
 
-// Online returns the state of a device with the given entities. It is offline if all values with an availability are
-// unavailable, or if its only value of the class connectivity is off.
-func (all Values) Online(entities []*Entity) State {
-	var states, links []State
+// AnyAvailable returns the declared availability of a device. It is Off if all values that have one are unavailable.
+func (all Values) AnyAvailable(entities []*Entity) State {
+	var states []State
 	for _, e := range entities {
 		states = append(states, all.Available(e))
+	}
+	return combine(states, On)
+}
+
+// Online returns the state of a device behind a gateway. Its only value of the class connectivity counts only if no
+// availability is known, because that value may be about another link, such as one to a cloud.
+func (all Values) Online(entities []*Entity) State {
+	var links []*Entity
+	for _, e := range entities {
 		if e.isLink() {
-			links = append(links, all.state(e))
+			links = append(links, e)
 		}
 	}
-	if len(links) != 1 {
-		return combine(states, On)
+	if state := all.AnyAvailable(entities); state.Text != "" || len(links) != 1 {
+		return state
 	}
-	return combine(append(links, combine(states, On)), Off)
+	return all.state(links[0])
 }
 
 func (e *Entity) isLink() bool { return e.Component == "binary_sensor" && e.Class == "connectivity" }

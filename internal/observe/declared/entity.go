@@ -54,6 +54,7 @@ type Entity struct {
 	OffDelay     int       `json:"off_delay,omitempty"` // the seconds after which On ends by itself
 	Since        int64     `json:"since,omitempty"`     // in Unix milliseconds; earlier messages have another unit
 	Minor        bool      `json:"minor,omitempty"`     // a setting or a diagnostic value
+	Commanded    bool      `json:"commanded,omitempty"` // its commands use Topic too
 	Availability []*Entity `json:"availability,omitempty"`
 	Mode         string    `json:"mode,omitempty"` // of Availability: all, any, or else latest
 

@@ -220,9 +220,19 @@ func (d *Declaration) add(component, object string, o, device options) {
 	for _, value := range o.values(component, e) {
 		if value.Topic != "" {
 			value.Availability = o.availability()
+			value.Commanded = o.takesCommandsOn(value.Topic)
 			d.Entities = append(d.Entities, &value)
 		}
 	}
+}
+
+// commandOptions has the long and short names of the options with a topic that sets a value.
+var commandOptions = [][]string{
+	{"command_topic", "cmd_t"}, {"set_position_topic", "set_pos_t"}, {"temperature_command_topic", "temp_cmd_t"},
+}
+
+func (o options) takesCommandsOn(topic string) bool {
+	return slices.ContainsFunc(commandOptions, func(names []string) bool { return o.topic(o.text("~"), names...) == topic })
 }
 
 // titleOf turns carbon_monoxide into Carbon monoxide.

@@ -121,7 +121,7 @@ func (d *declarations) senderOf(client string, then *logins) (from current.Sende
 // put reads a declaration. It must not be called on the way of a message. then has the logins at the time of the
 // message, or is nil.
 func (d *declarations) put(m *current.Message, then *logins) error {
-	if m.Client == "" && m.Source != current.Retained {
+	if m.Client == "" && !m.Source.IsRetained() {
 		return errNoSender
 	}
 	from := d.senderOf(m.Client, then)
@@ -186,8 +186,7 @@ func (d *declarations) hearRetained(m current.Message) {
 	d.mu.Lock()
 	wasHeard := d.feed.keeps(m.Topic) && m.Millis >= d.period.Began-time.Second.Milliseconds()
 	d.mu.Unlock()
-	if !wasHeard {
-		m.Source = current.Retained
+	if !wasHeard || m.Source == current.Imported {
 		d.hear(m, nil)
 	}
 }
@@ -303,7 +302,7 @@ func (d *declarations) reread(ctx context.Context, topics map[string]bool, limit
 	}
 	for name := range topics {
 		if x := retained(f.broker, name); x != nil && !recorder.Hides(x.Message(), "", f.settings().Except) {
-			f.Reread(current.Message{Topic: name, Payload: x.Message().Payload, Millis: x.Since.UnixMilli(), Source: current.Retained})
+			f.Reread(current.Message{Topic: name, Payload: x.Message().Payload, Millis: x.Since.UnixMilli(), Source: sourceOf(x)})
 		}
 	}
 	return true

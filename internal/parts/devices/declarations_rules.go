@@ -84,7 +84,7 @@ func (a ruleDeclarations) Known(after uint64, wants func(field string) bool) (al
 	}
 	for _, v := range f.Declared(wants) {
 		// Without a history, the rule itself may have heard a newer value.
-		if f.keeps(v.Topic) || after == 0 {
+		if v.Source != current.Imported && (f.keeps(v.Topic) || after == 0) {
 			onlyRetained := v.Source == current.Retained && f.keeps(v.Topic)
 			all = append(all, probe.Known{Reading: f.presentReading(v), At: v.At, OnlyRetained: onlyRetained})
 		}

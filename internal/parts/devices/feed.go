@@ -305,7 +305,7 @@ func (f *feed) refill(ctx context.Context) {
 // find returns the values of some devices. After a partial refill, a device may have sent more than the table knows.
 func (f *feed) find(wanted ...current.Selection) []current.Found {
 	all := f.Find(wanted...)
-	isRetained := func(v current.Value) bool { return v.Source == current.Retained }
+	isRetained := func(v current.Value) bool { return v.Source.IsRetained() }
 	for i, x := range all {
 		isDoubtful := len(x.Values) == 0 || slices.ContainsFunc(x.Values, isRetained)
 		if isDoubtful && f.partial.Load() {
@@ -329,7 +329,7 @@ func (f *feed) doubt() string {
 // removeUnkept removes the values that the history has stopped following, because no newer message could replace them.
 func (f *feed) removeUnkept() {
 	keeps := f.settings().Keeps
-	f.Remove(func(v *current.Value) bool { return v.Source == current.Retained || !keeps(v.Topic) })
+	f.Remove(func(v *current.Value) bool { return v.Source.IsRetained() || !keeps(v.Topic) })
 	f.retained.restart()
 }
 
@@ -354,10 +354,14 @@ func (f *feed) forRule(covers func(*reading.Reading) bool) (all []probe.Known, r
 	}
 	f.readRetained()
 	for _, v := range f.Matching(func(v *current.Value) bool { return v.Source != current.Retained && covers(&v.Reading) }) {
-		if f.isOrphan(&v) {
-			continue
+		switch {
+		case v.Source == current.Imported:
+			if f.isStillImported(v.Topic) {
+				all = append(all, probe.Known{Reading: v.Reading, At: v.At, Imported: true})
+			}
+		case !f.isOrphan(&v):
+			all = append(all, probe.Known{Reading: f.presentReading(&v), At: v.At, MayBeOld: v.Source == current.Glimpsed})
 		}
-		all = append(all, probe.Known{Reading: f.presentReading(&v), At: v.At, MayBeOld: v.Source == current.Glimpsed})
 	}
 	return all, true
 }

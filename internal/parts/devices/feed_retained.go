@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
 	"github.com/myelin-mqtt/myelin/internal/observe/declared"
@@ -49,6 +50,7 @@ func (f *feed) readRetained() {
 		}
 		m := x.Message()
 		found := current.Message{Topic: x.Topic, Client: senders()[x.Topic], Payload: m.Payload, Millis: x.Since.UnixMilli()}
+		found.Source = sourceOf(&x)
 		switch {
 		case recorder.Hides(m, found.Client, c.Except):
 		case isDeclaration:
@@ -58,7 +60,7 @@ func (f *feed) readRetained() {
 		}
 		return true
 	})
-	f.Remove(func(v *current.Value) bool { return v.Source == current.Retained && retained(f.broker, v.Topic) == nil })
+	f.Remove(func(v *current.Value) bool { return v.Source.IsRetained() && retained(f.broker, v.Topic) == nil })
 	f.declarations.remove(func(d *declared.Declaration) bool { return !f.keeps(d.Topic) && retained(f.broker, d.Topic) == nil })
 	s.last = began
 	if count >= smallRoster {
@@ -66,11 +68,29 @@ func (f *feed) readRetained() {
 	}
 }
 
+func sourceOf(m *broker.RetainedInfo) current.Source {
+	if snapshot.IsImported(m) {
+		return current.Imported
+	}
+	return current.Retained
+}
+
+// isStillImported asks the broker itself, because the last scan may be old.
+func (f *feed) isStillImported(topic string) bool {
+	m := retained(f.broker, topic)
+	return m != nil && snapshot.IsImported(m)
+}
+
 // retainedSenders returns the clients that have recently published retained messages, by topic.
 func (f *feed) retainedSenders() map[string]string {
+	return f.recentSenders(func(x *broker.Activity) bool { return x.Retain })
+}
+
+// recentSenders returns the last publishers of the recent messages that pass a test, by topic.
+func (f *feed) recentSenders(test func(*broker.Activity) bool) map[string]string {
 	all := map[string]string{}
 	for _, x := range f.broker.RecentActivity().Activities { // the oldest first
-		if x.Kind == broker.MessagePublished && x.Retain && x.ClientID != "" {
+		if x.Kind == broker.MessagePublished && x.ClientID != "" && test(&x) {
 			all[x.Topic] = x.ClientID
 		}
 	}

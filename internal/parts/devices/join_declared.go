@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"sync"
 
+	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
@@ -42,6 +44,9 @@ func (a *API) addDeclared(r *roster) declared.Values {
 		a.values.declarations.remove(func(d *declared.Declaration) bool { return a.isRemoved(d.From) })
 	}
 	j := declaredJoin{roster: r, values: a.values.Declared(everyField), watched: map[string]bool{}}
+	j.publishers = sync.OnceValue(func() map[string]string {
+		return a.values.recentSenders(func(x *broker.Activity) bool { return !a.values.keeps(x.Topic) })
+	})
 	r.declarations = a.values.index()
 	r.rowOf = map[*declared.Device]int32{}
 	for _, p := range a.storedProbes() {
@@ -67,6 +72,8 @@ type declaredJoin struct {
 	*roster
 	values  declared.Values
 	watched map[string]bool // by addressOf
+
+	publishers func() map[string]string // by topic, of the topics that no history keeps
 }
 
 func (j *declaredJoin) rowOfSender(s current.Sender) int32 { return j.listedSender("", s, j.client) }
@@ -77,7 +84,7 @@ func (j *declaredJoin) senderOf(d *declared.Device) int32 {
 	found := declarer
 	for _, e := range d.Entities {
 		v := j.values[e.Field]
-		if v == nil {
+		if v == nil || isCommanded(j.declarations, v.Topic) {
 			continue
 		}
 		switch sender := j.rowOfSender(v.Sender); {
@@ -88,7 +95,32 @@ func (j *declaredJoin) senderOf(d *declared.Device) int32 {
 			found = sender
 		}
 	}
+	if found < 0 {
+		return j.publisherOf(d)
+	}
 	return found
+}
+
+// isCommanded reports whether a declared value shares its topic with commands. Its last sender may then be any app.
+func isCommanded(x *declared.Index, topic string) bool {
+	return slices.ContainsFunc(x.On(topic), func(e *declared.Entity) bool { return e.Commanded })
+}
+
+// publisherOf returns the row of a client that publishes on the topics of a device, or -1. It finds the owner of a
+// declaration of unknown origin, such as an imported one, while no value has a sender.
+func (j *declaredJoin) publisherOf(d *declared.Device) int32 {
+	for _, value := range d.Entities {
+		for _, e := range append([]*declared.Entity{value}, value.Availability...) {
+			from := current.Sender{Client: j.publishers()[e.Topic]}
+			if v := j.values[e.Field]; v != nil {
+				from = cmp.Or(v.Sender, from)
+			}
+			if row := j.rowOfSender(from); row >= 0 && !isCommanded(j.declarations, e.Topic) {
+				return row
+			}
+		}
+	}
+	return -1
 }
 
 // addDevices adds the devices of one sender. Its own declarations come first, so no other can rename a device.
@@ -128,6 +160,9 @@ func (j *declaredJoin) addDevices(sender int32, all []*declared.Device) {
 	}
 	for i := first; i < len(j.all); i++ {
 		j.setState(&j.all[i])
+	}
+	if sender >= 0 {
+		j.applyAvailability(&j.all[sender])
 	}
 }
 
@@ -202,8 +237,10 @@ func (j *declaredJoin) setState(e *entry) {
 	x := e.declared()
 	for _, entity := range x.entities {
 		if v := j.values[entity.Field]; v != nil {
-			e.lastSeen = max(e.lastSeen, v.At.Unix())
 			x.topics = append(x.topics, v.Topic)
+			if v.Source != current.Imported {
+				e.lastSeen = max(e.lastSeen, v.At.Unix())
+			}
 		}
 	}
 	state := j.values.Online(x.entities)
@@ -219,6 +256,26 @@ func (j *declaredJoin) setState(e *entry) {
 	case state.Text == declared.Off:
 		e.told = judge.Offline
 		e.lastSeen = min(e.lastSeen, e.Since) // its gateway may repeat old values
+	}
+}
+
+// applyAvailability makes a connected client offline if it says that its own device is unavailable. A retained message
+// from before the connection does not count: it may be a will that an unretained message has taken back.
+func (j *declaredJoin) applyAvailability(e *entry) {
+	x := e.declared()
+	if x == nil || !e.Connected {
+		return
+	}
+	valid := declared.Values{}
+	for field := range declared.SourcesOfState(x.entities) {
+		if v := j.values[field]; v != nil && (!v.Source.IsRetained() || v.At.Unix() >= e.began) {
+			valid[field] = v
+		}
+	}
+	if state := valid.AnyAvailable(x.entities); state.Text == declared.Off {
+		e.told = judge.Offline
+		e.Since = state.Since.Unix()
+		e.lastSeen = e.Since
 	}
 }
 

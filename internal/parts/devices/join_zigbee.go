@@ -11,6 +11,7 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/base/reading"
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
+	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
 )
 
 // The topics of zigbee2mqtt.
@@ -138,7 +139,7 @@ func (r *roster) addNetwork(b *broker.Broker, base string, z *zigbeeCache, gatew
 		switch {
 		case !reachable:
 			e.Since = lostAt
-		case d.Disabled || !e.rare.hasAvailability:
+		case d.Disabled || !e.rare.hasAvailability || snapshot.IsImported(m):
 		case saysOnline(m.Message().Payload):
 			e.told = judge.Online
 			e.Since = m.Since.Unix()

@@ -90,6 +90,7 @@ type DeviceSeries struct {
 	mayBeLow   bool             // a low battery, if its level is in percent
 	isDetector bool
 	failed     bool   // see current.Value
+	imported   bool   // see current.Imported
 	rank       int    // the lowest matters most
 	older      string // the text of the oldest message so far
 	last       int64  // the time of the oldest message so far

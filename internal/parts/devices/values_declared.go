@@ -42,7 +42,8 @@ func (a *API) shownValues(some ...*subject) []shown {
 // combine returns the device's declared values, and the others that it has sent.
 func (x *subject) combine(sent []current.Value, values declared.Values) []DeviceSeries {
 	all := seriesOf(slices.DeleteFunc(sent, func(v current.Value) bool {
-		return reading.IsDeclared(v.Field) || (x.declared() != nil && isReplaced(x.declarations, &v, values))
+		mayBeReplaced := x.declared() != nil || (x.declarations != nil && isCommanded(x.declarations, v.Topic))
+		return reading.IsDeclared(v.Field) || (mayBeReplaced && isReplaced(x.declarations, &v, values))
 	}))
 	if x.declared() == nil {
 		return all

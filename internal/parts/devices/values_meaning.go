@@ -37,7 +37,7 @@ func newSeries(v *current.Value) DeviceSeries {
 	}
 	return DeviceSeries{
 		DeviceValue: latest, Numeric: v.Numeric, mayBeLow: v.IsLowBattery(true), failed: v.Failed, older: v.Text, last: v.At.UnixMilli(),
-		isDetector: v.Detection() != reading.NoDetector,
+		isDetector: v.Detection() != reading.NoDetector, imported: v.Source == current.Imported,
 	}
 }
 
@@ -45,8 +45,12 @@ func newSeries(v *current.Value) DeviceSeries {
 func (s *DeviceSeries) markOutdated(hasLeft bool) {
 	claimsOnline := reading.IsOnlineState(s.Name, s.Value) && saysOnline([]byte(s.Value))
 	if s.failed || (hasLeft && claimsOnline) {
-		s.Meaning = strings.TrimSpace(cmp.Or(s.Meaning, s.Value+" "+s.Unit)) + " (outdated)"
+		s.addRemark("outdated")
 	}
+}
+
+func (s *DeviceSeries) addRemark(text string) {
+	s.Meaning = strings.TrimSpace(cmp.Or(s.Meaning, s.Value+" "+s.Unit)) + " (" + text + ")"
 }
 
 // interpret adds what is known about the values of a device behind zigbee2mqtt.

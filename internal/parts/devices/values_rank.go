@@ -87,7 +87,9 @@ func (e *entry) ranked(all []DeviceSeries) []DeviceSeries {
 		if !isKnown && e.declared() != nil {
 			s.rank = rankUndeclared
 		}
-		if zigbee == nil { // zigbee2mqtt also sends null after each action
+		if s.imported {
+			s.addRemark("last known")
+		} else if zigbee == nil { // zigbee2mqtt also sends null after each action
 			s.markOutdated(e.hasLeft())
 		}
 	}

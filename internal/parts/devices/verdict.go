@@ -37,6 +37,9 @@ func (e *entry) facts() judge.Facts {
 	if x == nil {
 		return f
 	}
+	if e.Connected && e.told == judge.Offline { // the client is the gateway of its only device, see applyAvailability
+		f.BehindGateway = true
+	}
 	f.CutOff = x.cutOff
 	f.Findings = x.findings
 	f.AtItsHost = x.atItsHost

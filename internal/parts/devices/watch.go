@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"weak"
 
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/base/reading"
@@ -55,8 +56,10 @@ func (a *API) sight(ctx context.Context, s *api.Server, id string, limit time.Du
 		return probe.Sighting{BrokerStart: a.started, Unlisted: true, Seen: "the broker does not know it any more", Hint: hint}, nil
 	}
 	e := a.update(s.Broker(), r, &r.all[i])
-	if e.Connected {
-		a.connectedAs.Store(id, login{e.ID, e.User})
+	if e.Connected && e.declared() == nil && len(r.all) >= smallRoster {
+		a.connectedAs.Store(id, login{e.ID, e.User, weak.Make(r.declarations)})
+	} else {
+		a.connectedAs.Delete(id)
 	}
 	f := e.facts()
 	f.Overdue = true // the watch uses the words only then
@@ -157,10 +160,14 @@ func (a *API) lastingAddress(ctx context.Context, s *api.Server, id string) (str
 }
 
 // login is the connection with which a watched device was last seen.
-type login struct{ clientID, user string }
+type login struct {
+	clientID, user string
+	declarations   weak.Pointer[declared.Index] // none of these was about the device
+}
 
 // isStillConnected reports whether a watched device is connected with the same login as at the last check. This
-// shortcut avoids building a roster, which is expensive for a large fleet.
+// shortcut avoids building a roster, which is expensive for a large fleet. It does not apply to a declared device,
+// which may be unavailable while its client is connected.
 func (a *API) isStillConnected(s *api.Server, id string) bool {
 	stored, known := a.connectedAs.Load(id)
 	if !known {
@@ -168,7 +175,7 @@ func (a *API) isStillConnected(s *api.Server, id string) bool {
 	}
 	last := stored.(login)
 	session, _ := s.Broker().Session(last.clientID)
-	return session.Connected && session.Username == last.user
+	return session.Connected && session.Username == last.user && last.declarations.Value() == a.values.index()
 }
 
 func (e *entry) isWatchedWithin(limit time.Duration) bool {

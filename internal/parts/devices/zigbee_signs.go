@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
 )
 
@@ -118,7 +119,7 @@ func (a *API) hearZigbee(ctx context.Context, b *broker.Broker, base string, s *
 	state := retained(b, base+gatewayState)
 	for name, x := range s.devices {
 		m := retained(b, name)
-		if m != nil && !x.hasSent && (state == nil || m.Since.Sub(state.Since).Abs() > repeatWithin) {
+		if m != nil && !snapshot.IsImported(m) && !x.hasSent && (state == nil || m.Since.Sub(state.Since).Abs() > repeatWithin) {
 			x.hear(m.Since)
 		}
 	}

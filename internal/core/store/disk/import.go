@@ -91,7 +91,7 @@ func add(ctx context.Context, dir string, lines func(was Contents, yield func(li
 	if err := chownAll(tmp, dir); err != nil {
 		return n, err
 	}
-	if n.Sessions > 0 { // the tables lack the format
+	if n.Sessions+n.Retained > 0 { // the tables lack the format
 		e.mu.Lock()
 		e.raiseFormat(idFormat)
 		e.mu.Unlock()

@@ -463,5 +463,8 @@ func (d *dumper) retained(k, value []byte) error {
 	if err != nil {
 		return err
 	}
-	return d.emit(&disk.RetainedLine{MessageLine: disk.MessageLine{Topic: string(k[1:]), Made: p.Keep(p.At)}})
+	if !store.IsImported(p) {
+		p = p.Keep(p.At) // without its stamp
+	}
+	return d.emit(&disk.RetainedLine{MessageLine: disk.MessageLine{Topic: string(k[1:]), Made: p}})
 }

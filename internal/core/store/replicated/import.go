@@ -172,7 +172,7 @@ func (x *importer) add(r record, wait bool) {
 	if r.msg != nil {
 		r.age = x.age(int64(r.msg.At))
 		x.bytes += len(r.msg.Bytes())
-		if r.msg.Note() != nil && !x.stamps {
+		if r.msg.Note() != nil && !x.stamps && !store.IsImported(r.msg) {
 			r.msg = r.msg.Keep(r.msg.At)
 		}
 	}
