@@ -22,7 +22,7 @@ BUILD        = $(COMPILER_GC) $(STATIC_GO) build
 TOOL = $(GO) tool -modfile=tools/go.mod
 
 .DEFAULT_GOAL := all
-.PHONY: all check build build-32 deb release release-check run home home-faults test test-long test-all test-machine test-million test-arm test-windows test-chart test-race test-kafka test-386 fuzz fmt fmt-check lint conformance interop interop-deps interop-zigbee2mqtt web-deps test-web load-web screenshots torture cluster-torture bridge-torture cells siege chaos stories bench bench-long bench-cluster bench-client docs reference clean help
+.PHONY: all check build build-32 deb release release-check run home home-faults test test-long test-all test-machine test-million test-arm test-windows test-chart test-race test-kafka test-386 fuzz fmt fmt-check lint conformance interop interop-deps interop-zigbee2mqtt web-deps test-web load-web screenshots torture cluster-torture bridge-torture cells siege chaos stories homes bench bench-long bench-cluster bench-client docs reference clean help
 
 all: fmt-check lint test ## check the format, lint and test; run it before a commit
 
@@ -74,7 +74,7 @@ EXTRA_PACKAGES = 3
 TEST = $(SHARED_GO) test -ldflags '-s -w' -toolexec 'env $(COMPILER_GC)' -vet=off -p $$(($$(getconf _NPROCESSORS_ONLN) + $(EXTRA_PACKAGES)))
 
 # These suites test the whole program at length, or the tools of other targets. `make test` does not even compile them.
-LONG_SUITES = test/(bench|cluster|diskfull|incidents|install|manual|neighbours|program|released|siege|stories|torture)
+LONG_SUITES = test/(bench|cluster|diskfull|homes|incidents|install|manual|neighbours|program|released|siege|stories|torture)
 
 # $(call run-tests,VARIABLES,PATTERN) tests the packages, except those in the folders that match the pattern.
 define run-tests
@@ -226,6 +226,12 @@ chaos: ## a thousand faults in each test that breaks a client's connections (CHA
 
 stories: ## tell new random stories, also with scarce room and with a failing login service, for twenty minutes each on memory, disk and three nodes (STORIES="-for 1m", "-shape disk" or "-run Scarce")
 	$(GO) test -tags poison ./test/stories -v -timeout 0 -run 'Random|Scarce|Service' -summary -seed $$(date +%s)000000 -for 20m $(STORIES)
+
+HOMES_TEST = MYELINTEST_LONG=1 $(STATIC_GO) test -vet=off -count=1 -timeout 0 -v -run TestHomes ./test/homes
+
+homes: ## thirty random homes for 45 days and two for 400, with a clock that jumps; needs Linux on amd64 (HOMES="-seed 7 -days 90" for one)
+	$(HOMES_TEST) $(or $(HOMES),-seeds 30)
+	$(if $(HOMES),,$(HOMES_TEST) -seed 31 -seeds 2 -days 400)
 
 bench: build ## compare with other brokers, and write the figures of the documents (BENCH="-run q0" for a part, on the screen only)
 	$(STATIC_GO) run ./test/bench/cmd $(or $(BENCH),-write)

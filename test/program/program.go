@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -21,15 +22,27 @@ const main = "github.com/myelin-mqtt/myelin/cmd/myelin"
 // Path returns the path of the program, and builds it if need be.
 func Path(t testing.TB) string {
 	t.Helper()
-	path, err := build()
+	path, err := buildOnce()
 	if err != nil {
 		t.Fatal(err)
 	}
 	return path
 }
 
+// Variant builds the program under another name with further flags of `go build`, and returns its path.
+func Variant(t testing.TB, name string, flags ...string) string {
+	t.Helper()
+	path, err := build(name, flags...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+var buildOnce = sync.OnceValues(func() (string, error) { return build("myelin") })
+
 // build writes the program below bin, where the tests of other packages and the next run find it up to date.
-var build = sync.OnceValues(func() (string, error) {
+func build(name string, flags ...string) (string, error) {
 	folders, err := Go("list", "-deps", "-f", "{{if and .Module .Module.Main}}{{.Dir}}{{end}}", main)
 	if err != nil {
 		return "", err
@@ -42,18 +55,18 @@ var build = sync.OnceValues(func() (string, error) {
 			return "", err
 		}
 	}
-	path := filepath.Join(folder, "..", "..", "bin", "tested", "myelin") // main is listed last
+	path := filepath.Join(folder, "..", "..", "bin", "tested", name) // main is listed last
 	if runtime.GOOS == "windows" {
 		path += ".exe"
 	}
-	unlock, err := lockedfile.MutexAt(filepath.Join(os.TempDir(), fmt.Sprintf("myelin-tested-%d.lock", os.Getuid()))).Lock()
+	unlock, err := lockedfile.MutexAt(filepath.Join(os.TempDir(), fmt.Sprintf("%s-tested-%d.lock", name, os.Getuid()))).Lock()
 	if err != nil {
 		return "", err
 	}
 	defer unlock()
-	_, err = Go("build", "-ldflags", "-s -w", "-o", path, main)
+	_, err = Go(slices.Concat([]string{"build", "-ldflags", "-s -w", "-o", path}, flags, []string{main})...)
 	return path, err
-})
+}
 
 // Go runs the go command, and returns its output. It has the environment of the tests, and so finds their packages
 // compiled.

@@ -1,0 +1,21 @@
+// Package homes lets the real program live through months of a random home, and compares its devices and alerts with a
+// model. The program runs on its generated configuration, with a clock that jumps (package warp).
+//
+// After each event of a story, these must hold:
+//   - Each device is listed once, with its name, its last value, and that value's unit and time.
+//   - A living device is not offline. A dead one stays dead, with its date.
+//   - Each hazard and each watched death is notified once, and resolved only when it ends. Nothing else is notified.
+//   - The first day's authority and token work.
+//   - Waiting adds no goroutines or open files, and the heap and the data stay small.
+//
+// The model knows the limits of the story's watches, and no duration of the product. So waiting changes nothing but
+// what a limit makes due, and a restart loses nothing.
+//
+// Start with story_test.go, which generates the stories, and model_test.go. A seed repeats a story, but not the order
+// of goroutines, so repeat a failure first:
+//
+//	make homes HOMES="-seed 7 -verbose"
+//	make homes HOMES="-seed 7 -shrink"
+//
+// The stories test age, not volume, and no cluster. They need linux/amd64, and unshare for a time namespace.
+package homes
