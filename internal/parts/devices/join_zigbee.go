@@ -1,6 +1,7 @@
 package devices
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"maps"
@@ -145,7 +146,7 @@ func (r *roster) addNetwork(b *broker.Broker, base string, z *zigbeeCache, gatew
 			e.Since = m.Since.Unix()
 		default:
 			e.told = judge.Offline
-			e.Since = m.Since.Unix()
+			e.Since = cmp.Or(z.signs.devices[e.rare.topic].offline, m.Since).Unix()
 		}
 		i := r.add(e)
 		r.others[e.id()] = i

@@ -19,6 +19,7 @@ type savedSign struct {
 	Topic   string    `json:"topic"`
 	Address string    `json:"address"`
 	Heard   time.Time `json:"heard,omitzero"`
+	Offline time.Time `json:"offline,omitzero"`
 }
 
 // signsToSave brings the signs of life up to date, and returns those on the topics of the history.
@@ -29,7 +30,7 @@ func (a *API) signsToSave(f *feed) (all []savedSigns) {
 		saved := savedSigns{Base: base}
 		for name, x := range a.joined.zigbee[base].signs.devices {
 			if f.keeps(name) {
-				saved.Devices = append(saved.Devices, savedSign{name, x.address, x.heard})
+				saved.Devices = append(saved.Devices, savedSign{name, x.address, x.heard, x.offline})
 			}
 		}
 		all = append(all, saved)
@@ -42,7 +43,7 @@ func (a *API) restoreSigns(saved *savedSigns, at time.Time) {
 	now := time.Now()
 	z := &zigbeeCache{signs: signsOfLife{devices: map[string]*lastSign{}}}
 	for _, x := range saved.Devices {
-		z.signs.devices[x.Topic] = &lastSign{address: x.Address, heard: notAfter(x.Heard, now), saved: notAfter(at, now)}
+		z.signs.devices[x.Topic] = &lastSign{address: x.Address, heard: notAfter(x.Heard, now), offline: x.Offline, saved: notAfter(at, now)}
 	}
 	a.joined.mu.Lock()
 	defer a.joined.mu.Unlock()

@@ -40,6 +40,7 @@ type lastSign struct {
 	address string // IEEE
 	heard   time.Time
 	renamed time.Time
+	offline time.Time // since when its gateway has called it offline, or zero
 	saved   time.Time // an earlier run has judged the messages up to this time
 	states  int       // signsOfLife.states at its last message; 0 before the first state
 	hasSent bool
@@ -68,6 +69,7 @@ func (s *signsOfLife) follow(base string, list []zigbeeDevice, at time.Time) {
 		s.devices[name] = &lastSign{address: d.Address}
 		if x := byAddress[d.Address]; x != nil && d.Address != "" {
 			s.devices[name].heard = x.heard
+			s.devices[name].offline = x.offline
 			s.devices[name].renamed = at
 		}
 		s.after = 0 // the history has not been searched for this topic
@@ -122,6 +124,19 @@ func (a *API) hearZigbee(ctx context.Context, b *broker.Broker, base string, s *
 		if m != nil && !snapshot.IsImported(m) && !x.hasSent && (state == nil || m.Since.Sub(state.Since).Abs() > repeatWithin) {
 			x.hear(m.Since)
 		}
+		x.noteAvailability(retained(b, name+availability))
+	}
+}
+
+// noteAvailability takes the retained availability, which is nil during a rename. The gateway repeats that message too,
+// so a later "offline" counts only after a sign of life. Its time is rounded down to a second.
+func (x *lastSign) noteAvailability(m *broker.RetainedInfo) {
+	switch {
+	case m == nil || snapshot.IsImported(m):
+	case saysOnline(m.Message().Payload):
+		x.offline = time.Time{}
+	case x.offline.IsZero() || x.heard.Sub(x.offline) > time.Second || m.Since.Before(x.offline):
+		x.offline = m.Since
 	}
 }
 
