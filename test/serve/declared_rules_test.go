@@ -40,6 +40,7 @@ func TestTheRuleForAllDetectorsNamesThoseItCannotRead(t *testing.T) {
 	s.ctl("watch-device", values{"all": "detectors", "interval": "1s"})
 	s.matches("Attic", "Smoke is on, which means smoke")
 	s.probeSays("home: detectors", "the rule cannot read the template of Hall (Smoke)")
+	s.at(0).shows("problems", nil, "; the rule cannot read") // after the smoke
 }
 
 // probeSays runs a probe until its message ends with want.

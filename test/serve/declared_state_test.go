@@ -130,6 +130,59 @@ func TestAvailabilityComesBeforeConnectivity(t *testing.T) {
 	s.hasState("Pump", "declared:hub/Pump online")
 }
 
+func TestAClientThatReportsValuesIsOnline(t *testing.T) {
+	s := startWithDevices(t, 1)
+	defer s.stop()
+	hub := s.declarer(0, "hub")
+	s.declare(hub, "1", "Boiler", `"p": "sensor", "name": "Pressure"`)
+	s.send(hub, "devices/hub/Boiler/status", "offline", true)
+	s.leave(hub)
+	hub = s.dial(0, "hub", client.Options{ClientID: "hub"})
+	s.hasState("hub", "user:hub offline")
+	answers(s, "device", values{"device": "hub"}, "online", func(d devices.DeviceDetail) string {
+		s.send(hub, "devices/hub/Boiler", "1.3", false)
+		return d.State
+	})
+
+	s.send(hub, "devices/hub/Boiler/status", "offline", true)
+	s.hasState("hub", "user:hub offline")
+	s.send(hub, "homeassistant/sensor/room/config", `{"dev": {"ids": "1"}, "stat_t": "devices/hub/room"}`, false)
+	s.hasState("hub", "user:hub online")
+}
+
+func TestConnectivityCountsBesideTheAvailabilityOfAGateway(t *testing.T) {
+	const shared = `, "avty_t": "devices/hub/status"`
+	s := startWithDevices(t, 1)
+	defer s.stop()
+	hub := s.declarer(0, "hub")
+	s.declare(hub, "1", "Pump", `"p": "binary_sensor", "dev_cla": "connectivity"`+shared)
+	s.declare(hub, "2", "Tank", `"p": "sensor", "name": "Pressure"`+shared)
+	s.send(hub, "devices/hub/status", "online", false)
+	s.send(hub, "devices/hub/Tank", "1", false)
+	s.send(hub, "devices/hub/Pump", "OFF", false)
+	s.hasState("Tank", "declared:hub/Tank online")
+	s.hasState("Pump", "declared:hub/Pump offline")
+}
+
+func TestRemovalClearsRetainedValuesButNoSharedAvailability(t *testing.T) {
+	s := startWithDevices(t, 1)
+	defer s.stop()
+	clears := func(device, topic string, want bool) {
+		answers(s, "device", values{"device": device}, fmt.Sprint(want), func(d devices.DeviceDetail) string {
+			return fmt.Sprint(strings.Contains(fmt.Sprint(d.Removal), topic))
+		})
+	}
+	s.send(s.declarer(0, "esp"), "devices/esp/smoke", "ON", true)
+	clears("esp", "devices/esp/smoke", true)
+	hub := s.declarer(0, "hub")
+	for _, name := range []string{"Pump", "Tank"} {
+		s.declare(hub, name, name, `"p": "sensor", "avty_t": "devices/hub/Pump"`)
+	}
+	s.send(hub, "devices/hub/Pump", "online", true)
+	s.hasState("Pump", "declared:hub/Pump online")
+	clears("Pump", "devices/hub/Pump", false)
+}
+
 func TestACommandLeavesAValueWithItsDeclarer(t *testing.T) {
 	s := startWithDevices(t, 1)
 	defer s.stop()

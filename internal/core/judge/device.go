@@ -54,6 +54,7 @@ type Facts struct {
 	LastSeen int64 // the end of its last connection, or its last message
 
 	BehindGateway bool
+	IsOwnGateway  bool        // its client is connected, and says that the device is unavailable
 	CutOff        bool        // its gateway is offline, from Since on
 	End           cause.Cause // why its last connection ended
 
@@ -165,6 +166,10 @@ func (v Verdict) describe(f *Facts) (state string, rest cause.Words) {
 		return "", cause.Words{Seen: "it has never connected", Usually: "it has a wrong address of the broker, or no network"}
 	case v.State != Offline:
 		return "it is silent", rest
+	case f.IsOwnGateway:
+		rest.Seen = "it is connected, but says that it is unavailable"
+		rest.Usually = "its program cannot reach the sensor or appliance that it reads"
+		return "", rest
 	case f.BehindGateway:
 		rest.Seen = "its gateway says that it is offline"
 		rest.Usually = "it has no power, or is out of the range of the gateway"

@@ -128,18 +128,21 @@ func (all Values) AnyAvailable(entities []*Entity) State {
 }
 
 // Online returns the state of a device behind a gateway. Its only value of the class connectivity counts only if no
-// availability is known, because that value may be about another link, such as one to a cloud.
-func (all Values) Online(entities []*Entity) State {
-	var links []*Entity
+// availability of its own is known, because that value may be about another link, such as one to a cloud.
+func (all Values) Online(x *Index, entities []*Entity) State {
+	var links []State
+	isOwn := func(source *Entity) bool { return !x.IsShared(source) && all.state(source).Text != "" }
+	hasOwn := false
 	for _, e := range entities {
+		hasOwn = hasOwn || slices.ContainsFunc(e.Availability, isOwn)
 		if e.isLink() {
-			links = append(links, e)
+			links = append(links, all.state(e))
 		}
 	}
-	if state := all.AnyAvailable(entities); state.Text != "" || len(links) != 1 {
-		return state
+	if hasOwn || len(links) != 1 {
+		return all.AnyAvailable(entities)
 	}
-	return all.state(links[0])
+	return combine(append(links, all.AnyAvailable(entities)), Off)
 }
 
 func (e *Entity) isLink() bool { return e.Component == "binary_sensor" && e.Class == "connectivity" }

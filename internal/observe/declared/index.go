@@ -26,7 +26,8 @@ type Index struct {
 	topics     map[string][]*Entity
 	wildcards  *branch // nil if no topic has a +
 	devices    map[*Declaration]*Device
-	incomplete map[string]bool // by owner
+	covers     map[*Entity]*Device // the only device of a source of availability, or nil if it has several
+	incomplete map[string]bool     // by owner
 }
 
 // branch is a level of the topics with wildcards.
@@ -62,6 +63,7 @@ func (b *branch) appendMatches(all []*Entity, name string, hasMore bool) []*Enti
 func (r *Registry) Index() *Index {
 	x := &Index{mayPublish: r.o.MayPublish, fields: map[string]*Entity{}, topics: map[string][]*Entity{}, incomplete: r.crowdedOwners()}
 	x.groupDevices(r.All())
+	x.covers = map[*Entity]*Device{}
 	loads := map[place]load{}
 	for _, d := range r.detectorsFirst() {
 		device := x.devices[d]
@@ -73,6 +75,11 @@ func (r *Registry) Index() *Index {
 			device.HasDetector = device.HasDetector || e.isDetector
 			for _, source := range e.Availability {
 				x.add(source, loads)
+				if other, isKnown := x.covers[source]; !isKnown {
+					x.covers[source] = device
+				} else if other != device {
+					x.covers[source] = nil
+				}
 			}
 		}
 	}
@@ -129,6 +136,9 @@ func (x *Index) DeviceOf(field string) *Device {
 	}
 	return nil
 }
+
+// IsShared reports whether a source of availability covers several devices, as the will of a gateway does.
+func (x *Index) IsShared(source *Entity) bool { return x.covers[source] == nil }
 
 // IsIncomplete reports whether a limit may have cost a sender some of its declarations.
 func (x *Index) IsIncomplete(s current.Sender) bool { return x.incomplete[ownerOf(s)] }

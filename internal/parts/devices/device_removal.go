@@ -53,11 +53,13 @@ func (a *API) removalOf(d *DeviceDetail, r *roster, e *entry) (all removal) {
 	}
 	all.run("Remove the probes that watch only this device.", d.probeRemovals()...)
 	all.run("Delete its discovery messages. This also removes it from Home Assistant.", each(r.discoveryTopics(e), clearCommand)...)
+	topics := a.ownTopics(r, e, d.Topic)
 	if e.source == fromUser {
+		topics = slices.DeleteFunc(topics, func(name string) bool { return retained(a.values.broker, name) == nil })
+		all.run("Delete its retained messages. Subscribers get an empty message.", each(topics, clearCommand)...)
 		all.run("Remove its user, with all its sessions, queued messages and last values.", ctlCommand("user remove", e.name))
 		return all
 	}
-	topics := a.ownTopics(r, e, d.Topic)
 	all.run("Delete its last values and retained messages. Subscribers get an empty message.", each(topics, clearCommand)...)
 	if e.source == fromProbe && e.probe != nil && e.probe.device == "" {
 		all.run("Make the probe forget it.", ctlCommand("probe forget --device "+phrase.ShellWord(e.name), e.probe.Probe))
@@ -112,7 +114,7 @@ func (a *API) ownTopics(r *roster, e *entry, heardOn string) (topics []string) {
 	}
 	isOfAnother := func(entity *declared.Entity) bool {
 		if entity.IsAvailability() {
-			return false
+			return r.declarations.IsShared(entity)
 		}
 		i := r.declaredAt(entity.Field)
 		return i >= 0 && r.all[i].id() != e.id()

@@ -243,7 +243,7 @@ func (j *declaredJoin) setState(e *entry) {
 			}
 		}
 	}
-	state := j.values.Online(x.entities)
+	state := j.values.Online(j.declarations, x.entities)
 	e.rare.hasAvailability = state.Text != ""
 	e.told = judge.Unknown
 	e.Since = unixOf(state.Since)
@@ -259,16 +259,31 @@ func (j *declaredJoin) setState(e *entry) {
 	}
 }
 
-// applyAvailability makes a connected client offline if it says that its own device is unavailable. A retained message
-// from before the connection does not count: it may be a will that an unretained message has taken back.
+// applyAvailability makes a connected client offline if it says that all values of its own device are unavailable. A
+// message from before the connection may be a will. It does not count once values arrive, nor if it is only known as a
+// retained message, which an unretained one may have taken back.
 func (j *declaredJoin) applyAvailability(e *entry) {
 	x := e.declared()
 	if x == nil || !e.Connected {
 		return
 	}
+	hasReported := false
+	for _, entity := range x.entities {
+		if len(entity.Availability) == 0 {
+			return
+		}
+		if v := j.values[entity.Field]; v != nil && v.At.Unix() > e.began {
+			hasReported = true
+		}
+	}
 	valid := declared.Values{}
 	for field := range declared.SourcesOfState(x.entities) {
-		if v := j.values[field]; v != nil && (!v.Source.IsRetained() || v.At.Unix() >= e.began) {
+		v := j.values[field]
+		switch {
+		case v == nil:
+		case v.Source.IsRetained() && v.At.Unix() < e.began:
+		case hasReported && v.At.Unix() <= e.began:
+		default:
 			valid[field] = v
 		}
 	}

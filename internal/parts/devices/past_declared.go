@@ -91,7 +91,7 @@ func (c stateChanges) setStays(x *subject) {
 		if i+1 < len(all) {
 			s.to = all[i+1].Changed.UnixMilli()
 		}
-		if s.from >= x.known && values.Online(entities).Text == declared.On {
+		if s.from >= x.known && values.Online(x.declarations, entities).Text == declared.On {
 			x.stays = append(x.stays, s)
 		}
 	}

@@ -39,6 +39,7 @@ func (e *entry) facts() judge.Facts {
 	}
 	if e.Connected && e.told == judge.Offline { // the client is the gateway of its only device, see applyAvailability
 		f.BehindGateway = true
+		f.IsOwnGateway = true
 	}
 	f.CutOff = x.cutOff
 	f.Findings = x.findings

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/monitor"
@@ -128,6 +129,9 @@ func (p *ProblemInfo) addAlerts(firing []alert.Alert, quiet func(alert.Key) bool
 			p.Since = a.Since
 		}
 		p.Cause = cmp.Or(p.Cause, a.Cause)
+		if a.Finding != nil && !strings.Contains(p.Cause, a.Cause) { // a rule can fail, and still report a hazard
+			p.Cause = a.Cause + "; " + p.Cause
+		}
 		if a.Silenced && a.Finding != nil && a.Finding.Matches[0].Since.After(a.Told) {
 			a.To = nil // the receivers know only of earlier matches
 		}
