@@ -71,6 +71,11 @@ func (device *Device) add(d *Declaration) {
 	device.Via = cmp.Or(device.Via, d.About.Via)
 }
 
+// IsOlderThan reports whether the device was declared before a time in Unix milliseconds.
+func (device *Device) IsOlderThan(millis int64) bool {
+	return slices.ContainsFunc(device.declarations, func(d *Declaration) bool { return d.Millis < millis })
+}
+
 // Values has the current declared values, by their fields.
 type Values map[string]*current.Value
 

@@ -57,7 +57,7 @@ func (a *API) removalOf(d *DeviceDetail, r *roster, e *entry) (all removal) {
 	if e.source == fromUser {
 		topics = slices.DeleteFunc(topics, func(name string) bool { return retained(a.values.broker, name) == nil })
 		all.run("Delete its retained messages. Subscribers get an empty message.", each(topics, clearCommand)...)
-		all.run("Remove its user, with all its sessions, queued messages and last values.", ctlCommand("user remove", e.name))
+		all.run("Remove its user, with all its sessions and queued messages.", ctlCommand("user remove", e.name))
 		return all
 	}
 	all.run("Delete its last values and retained messages. Subscribers get an empty message.", each(topics, clearCommand)...)

@@ -50,6 +50,8 @@ type feed struct {
 	partial   atomic.Bool // the refill has not read the whole history
 	retained  retainedScan
 	file      valueFile
+	// lostUntil is 0, or the time in Unix milliseconds before which values are unknown, because this node had no file.
+	lostUntil atomic.Int64
 
 	bypassMu   sync.Mutex
 	stopBypass func() // nil unless the feed observes the broker, see adjustBypass
@@ -127,8 +129,11 @@ func (f *feed) start(dir string, log *slog.Logger) (stop func()) {
 	f.file = newValueFile(dir, log)
 	if f.hasHistory() {
 		f.loadSigns()
+	} else {
+		f.file.discard()
 	}
 	readUntil := f.declarations.load(declarations)
+	f.file.isExpected = f.declarations.period.Lasting
 	f.started = time.Now().UnixMilli()
 	f.filled.Store(!f.hasHistory())
 	f.repeating.Store(!f.filled.Load())
@@ -252,7 +257,7 @@ func (f *feed) maintain(ctx context.Context, declaredUntil int64) {
 		case <-time.After(time.Minute):
 		}
 		if !f.hasHistory() {
-			f.file.isLoaded = false
+			f.file.discard()
 			continue
 		}
 		f.loadValues(ctx)

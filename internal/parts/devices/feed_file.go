@@ -2,6 +2,8 @@ package devices
 
 import (
 	"context"
+	"errors"
+	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -23,6 +25,7 @@ import (
 // valueFile stores the table of values. Only the goroutine of feed.maintain uses it.
 type valueFile struct {
 	lineFile[valueLine]
+	isExpected  bool      // false after an upgrade from 68741329, which saved no values
 	isLoaded    bool      // the table has the values of the file, so it may replace them
 	hasExcluded bool      // some of its values were not loaded
 	saved       time.Time // by the wall clock; zero if there is no file
@@ -32,8 +35,9 @@ type valueFile struct {
 
 // valueLine is a line of the file. The first line has the time of saving. Signs of life follow, and then the values.
 type valueLine struct {
-	SavedAt int64       `json:"saved,omitempty"` // in Unix milliseconds
-	Zigbee  *savedSigns `json:"zigbee,omitempty"`
+	SavedAt   int64       `json:"saved,omitempty"`      // in Unix milliseconds
+	LostUntil int64       `json:"lost_until,omitempty"` // see feed.lostUntil
+	Zigbee    *savedSigns `json:"zigbee,omitempty"`
 	current.Saved
 }
 
@@ -74,11 +78,14 @@ func (f *feed) loadValues(ctx context.Context) {
 		return
 	}
 	keeps := f.lastingValues()
+	isAbandoned := false
 	file.load(ctx, func(line valueLine) bool {
 		if line.SavedAt != 0 {
 			file.saved = time.UnixMilli(line.SavedAt)
+			isAbandoned = wasAbandoned(file.saved, f.history.Begin(), time.UnixMilli(f.started))
+			f.lostUntil.Store(line.LostUntil)
 		}
-		if line.SavedAt != 0 || line.Zigbee != nil {
+		if line.SavedAt != 0 || line.Zigbee != nil || isAbandoned {
 			return true
 		}
 		return f.Restore(&line.Saved, func(v *current.Value) bool {
@@ -88,6 +95,24 @@ func (f *feed) loadValues(ctx context.Context) {
 		})
 	})
 	file.isLoaded = ctx.Err() == nil
+	if file.saved.IsZero() && file.isExpected {
+		f.lostUntil.Store(f.started - f.settings().Keep.Milliseconds())
+	}
+}
+
+// wasAbandoned reports whether a broker ran for days without saving the file, as an older version does, and the history
+// has lost a part of that time. The values may then have been replaced or removed.
+func wasAbandoned(saved, historyBegin, started time.Time) bool {
+	return historyBegin.Sub(saved) > day && started.Sub(historyBegin) > day
+}
+
+// discard deletes the file. Without a history, nothing would replace its values.
+func (file *valueFile) discard() {
+	file.isLoaded = false
+	file.saved = time.Time{}
+	if err := os.Remove(file.name); !errors.Is(err, fs.ErrNotExist) {
+		file.report(err)
+	}
 }
 
 // lastingValues returns the test for the values that are saved and loaded.
@@ -145,7 +170,7 @@ func (f *feed) saveValues() {
 	}
 	file.hasExcluded = false
 	file.removals = f.Removals()
-	head := []valueLine{{SavedAt: now.UnixMilli()}}
+	head := []valueLine{{SavedAt: now.UnixMilli(), LostUntil: f.lostUntil.Load()}}
 	for _, signs := range f.declarations.api.signsToSave(f) {
 		head = append(head, valueLine{Zigbee: &signs})
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
 	"github.com/myelin-mqtt/myelin/internal/observe/declared"
@@ -215,6 +216,51 @@ func TestARepeatIsNoSignOfLifeAfterARestart(t *testing.T) {
 			if heard.IsZero() || !heard.Equal(first) {
 				s.t.Errorf("%s: got the sign of life %v, want %v", name, heard, first)
 			}
+		}
+	})
+}
+
+func TestValuesDoNotOutlastATimeWithoutHistory(t *testing.T) {
+	withSavingFeed(t, func(s *savingFeed) {
+		s.send("battery 4")
+		s.restart(func() {})
+		s.reloaded(history.Settings{})
+		inprocess.Settle()
+		s.restart(func() {})
+		s.expect("")
+	})
+}
+
+func TestWasAbandoned(t *testing.T) {
+	saved := time.Now()
+	for name, x := range map[string]struct {
+		historyBegin, started time.Duration
+		want                  bool
+	}{
+		"a short downgrade":             {-20 * day, 11 * day, false},
+		"a long downgrade":              {9 * day, 40 * day, true},
+		"switched off for long":         {90 * day, 90 * day, false},
+		"a crash, with a short history": {day / 2, 5 * day, false},
+	} {
+		if got := wasAbandoned(saved, saved.Add(x.historyBegin), saved.Add(x.started)); got != x.want {
+			t.Errorf("%s: got %v, want %v", name, got, x.want)
+		}
+	}
+}
+
+func TestADeviceWhoseValuesWereLostStaysListed(t *testing.T) {
+	withSavingFeed(t, func(s *savingFeed) {
+		s.send(doorDeclaration, "rf 100")
+		time.Sleep(time.Minute)
+		s.restart(func() { s.check(os.Remove(s.file.name)) })
+		s.restart(func() {})
+		a := s.declarations.api
+		a.values = s.feed
+		a.mayPublish = func(current.Sender, string) bool { return true }
+		r := &roster{others: map[string]int32{}}
+		a.addDeclared(r)
+		if len(r.all) != 1 || r.all[0].told != judge.Unknown {
+			s.t.Errorf("got %+v, want one device whose state is unknown", r.all)
 		}
 	})
 }

@@ -44,6 +44,7 @@ func (a *API) addDeclared(r *roster) declared.Values {
 		a.values.declarations.remove(func(d *declared.Declaration) bool { return a.isRemoved(d.From) })
 	}
 	j := declaredJoin{roster: r, values: a.values.Declared(everyField), watched: map[string]bool{}}
+	j.lostUntil = a.values.lostUntil.Load()
 	j.publishers = sync.OnceValue(func() map[string]string {
 		return a.values.recentSenders(func(x *broker.Activity) bool { return !a.values.keeps(x.Topic) })
 	})
@@ -70,8 +71,9 @@ func (a *API) addDeclared(r *roster) declared.Values {
 // declaredJoin is the temporary state of addDeclared.
 type declaredJoin struct {
 	*roster
-	values  declared.Values
-	watched map[string]bool // by addressOf
+	values    declared.Values
+	watched   map[string]bool // by addressOf
+	lostUntil int64           // see feed.lostUntil
 
 	publishers func() map[string]string // by topic, of the topics that no history keeps
 }
@@ -188,13 +190,14 @@ func senderItself(all []*declared.Device) *declared.Device {
 	return found[0]
 }
 
-// deservesRow reports whether a device is listed. A detector may never have sent a value.
+// deservesRow reports whether a device is listed. A detector may never have sent a value, and this node may lack the
+// value of an old device.
 func (j *declaredJoin) deservesRow(d *declared.Device) bool {
 	hasValue := slices.ContainsFunc(d.Entities, func(e *declared.Entity) bool { return j.values[e.Field] != nil })
 	if hasValue || isWatched(d, j.watched) {
 		return true
 	}
-	return d.HasDetector && j.declarations.IsEntitled(d.Entities[0])
+	return (d.HasDetector || d.IsOlderThan(j.lostUntil)) && j.declarations.IsEntitled(d.Entities[0])
 }
 
 func (j *declaredJoin) addChild(sender int32, d *declared.Device) int32 {

@@ -43,7 +43,9 @@ func (a *API) restoreSigns(saved *savedSigns, at time.Time) {
 	now := time.Now()
 	z := &zigbeeCache{signs: signsOfLife{devices: map[string]*lastSign{}}}
 	for _, x := range saved.Devices {
-		z.signs.devices[x.Topic] = &lastSign{address: x.Address, heard: notAfter(x.Heard, now), offline: x.Offline, saved: notAfter(at, now)}
+		z.signs.devices[x.Topic] = &lastSign{
+			address: x.Address, heard: notAfter(x.Heard, now), offline: x.Offline, saved: notAfter(at, now),
+		}
 	}
 	a.joined.mu.Lock()
 	defer a.joined.mu.Unlock()
