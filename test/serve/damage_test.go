@@ -237,7 +237,7 @@ func addFigures(t *testing.T, dir string) {
 
 // hasLedger reports whether the history has recorded its files, which takes it a moment.
 func (m image) hasLedger(t *testing.T) bool {
-	files := slices.DeleteFunc(slices.Collect(maps.Keys(m)), func(name string) bool { return !strings.HasPrefix(name, "history/") })
+	files := slices.DeleteFunc(slices.Collect(maps.Keys(m)), func(name string) bool { return filepath.Ext(name) != ".history" })
 	without := maps.Clone(m)
 	missing := 0
 	maps.DeleteFunc(without, func(name string, _ []byte) bool { return slices.Contains(files, name) })
