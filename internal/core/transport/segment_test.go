@@ -68,13 +68,13 @@ func receiveBurst(t *testing.T, scheme string, o Options, sizes []int) (frames, 
 	w := (&rawWS{t, nc, bufio.NewReaderSize(in, 2*maxRecord)}).upgrade()
 	in.sizes = nil
 	send(t, nc, clientFrame(0x82, []byte{0}))
-	for len(want) > 0 {
+	for rest := want; len(rest) > 0; {
 		op, payload, err := w.frame()
-		if err != nil || op != 0x82 || !bytes.HasPrefix(want, payload) {
+		if err != nil || op != 0x82 || !bytes.HasPrefix(rest, payload) {
 			t.Fatalf("frame %d: got type %x, %d bytes and %v, want the next bytes of the messages", len(frames), op, len(payload), err)
 		}
 		frames = append(frames, len(payload))
-		want = want[len(payload):]
+		rest = rest[len(payload):]
 	}
 	return frames, in.sizes
 }
