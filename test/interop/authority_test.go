@@ -74,7 +74,8 @@ func firstStart(t *testing.T, key string) (b *broker, add func(name, kind string
 	b = &broker{tcp: addr}
 	file := filepath.Join(t.TempDir(), "myelin.yaml")
 	b.config = file
-	err = b.serve([]string{addr}, "--init", "--config", file, "--key", key, "--listen", "tls://"+addr, "--http-listen", "off")
+	err = b.serve([]string{addr}, "--init", "--config", file, "--key", key, "--listen", "tls://"+addr, "--http-listen", "off",
+		"--limits-connect-timeout", "2m") // overSocket connects before its program starts
 	if err != nil {
 		t.Fatal(err, b.log)
 	}
