@@ -167,6 +167,16 @@ func (b *Broker) forgetSession(s *session) {
 	b.forgetSubscriptions(s)
 }
 
+func (node) outrunsStore(w *worker, c *conn) bool {
+	w.stored = 0
+	s := c.s.inCluster()
+	if !s.Behind() {
+		return false
+	}
+	done := s.Flush(&storeWaiter{c: c}, 0)
+	return !done
+}
+
 // answerPing sends a PINGRESP once the client's earlier packets have taken effect. Clients rely on this order, for
 // example to confirm a retained message with QoS 0. The ping of an idle client does not go through the cluster's log.
 func (node) answerPing(w *worker, c *conn) error {
@@ -218,6 +228,7 @@ func (w *worker) distributeInCluster(m *publication) (outcome, error) {
 	if _, err := w.b.store.Publish(m.msg, nil, m.inbound, m.completer, m.token); err != nil {
 		return 0, err
 	}
+	w.stored += len(m.msg.Bytes())
 	return pending, nil
 }
 

@@ -1,6 +1,9 @@
 package broker_test
 
 import (
+	"bytes"
+	"encoding/binary"
+	"io"
 	"strconv"
 	"testing"
 	"time"
@@ -99,4 +102,34 @@ func TestSparkplugInCluster(t *testing.T) {
 	if topic != "$sparkplug/certificates/"+birth || payload != "born" {
 		t.Errorf("got %s with %q", topic, payload)
 	}
+}
+
+// The burst is larger than the backlog that a node with this budget may have.
+func TestBurstWaitsForTheLogOfASmallNode(t *testing.T) {
+	inprocess.Bubble(t, func(t *testing.T) {
+		const count = 1500
+		o := broker.Options{MaxMemory: 64 << 20}
+		broker.IgnoreProcessMemory(&o)
+		n := inprocess.PipedCluster(t, o)[0]
+		c, err := n.Pipes.Dial(t.Context(), "", "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		n.Network.Lag(10 * time.Millisecond)
+		burst := (&packet.Connect{Version: packet.V311, ClientID: "gateway"}).Append(nil, packet.V311)
+		want := []byte{0x20, 2, 0, 0}
+		for id := uint16(1); id <= count; id++ {
+			body := binary.BigEndian.AppendUint16([]byte("\x00\x01t"), id)
+			body = append(body, make([]byte, 30_000)...)
+			burst = binary.AppendUvarint(append(burst, 0x32), uint64(len(body)))
+			burst = append(burst, body...)
+			want = binary.BigEndian.AppendUint16(append(want, 0x40, 2), id)
+		}
+		go c.Write(burst)
+		got := make([]byte, len(want))
+		if read, err := io.ReadFull(c, got); err != nil || !bytes.Equal(got, want) {
+			t.Errorf("got %d bytes of acknowledgements, want %d in order: %v", read, len(want), err)
+		}
+	})
 }

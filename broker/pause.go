@@ -119,7 +119,7 @@ func (c *conn) pauseIfCongested(w *worker) error {
 	case queued/4 >= w.opts.MaxOutboundBytes && !c.evicted():
 	case c.calls != nil && len(c.calls.pending) >= maxStoreCalls:
 	case c.s.in != nil && c.s.in.Waiting() >= maxPendingAcks: // 3.x has no Receive Maximum
-	case c.outrunsStore(w):
+	case w.stored > 0 && w.counts.messages > 0 && w.b.shape.outrunsStore(w, c):
 		return c.pauseAfterPacket(forMemory)
 	default:
 		return nil

@@ -31,18 +31,35 @@ const (
 	windowGrowth  = 4 // so many confirmed bytes add one to the window
 )
 
+// backlog returns the bytes that wait for the log.
+func (w *writer) backlog() int64 {
+	return int64(w.bytes + w.partLane.bytes + w.broadcastLane.bytes + w.mainLane.bytes)
+}
+
+// backlogOf returns the bytes that a source has in the lanes.
+func (w *writer) backlogOf(source uint64) int {
+	return w.partLane.bytesOf(source) + w.broadcastLane.bytesOf(source) + w.mainLane.bytesOf(source)
+}
+
 // refuses reports whether too much waits for the log to accept the message in r. Above the limit there is a reserve of
 // a quarter. A source may hold half of what is left of it, so the heaviest source is refused first.
 func (w *writer) refuses(r *record) bool {
-	limit := w.memory.Without(nodeMemory).Share(maxWaiting)
-	waiting := int64(w.bytes + w.partLane.bytes + w.broadcastLane.bytes + w.mainLane.bytes)
+	limit := w.memory.Share(maxWaiting)
+	waiting := w.backlog()
 	if waiting <= limit {
 		return false
 	}
 	source := r.source()
-	own := len(r.msg.Bytes()) + w.partLane.bytesOf(source) + w.broadcastLane.bytesOf(source) + w.mainLane.bytesOf(source)
+	own := len(r.msg.Bytes()) + w.backlogOf(source)
 	reserve := limit + limit/4 - waiting
 	return source == 0 || int64(own) > reserve/2
+}
+
+// mustPause reports whether a source should stop sending until its backlog is written. With a small budget, a full
+// backlog would leave no memory for new clients, so heavy sources pause before it reaches its limit.
+func (w *writer) mustPause(source uint64) bool {
+	affordable := w.memory.Without(nodeMemory).Share(maxWaiting)
+	return affordable < maxWaiting && w.backlog() > affordable && w.backlogOf(source) > quantum
 }
 
 // work estimates the cost of applying r. The unit is one message for one session.

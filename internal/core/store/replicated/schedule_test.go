@@ -179,10 +179,26 @@ func TestTheHeaviestSourceIsRefusedFirst(t *testing.T) {
 	if err := w.publish(meter, 100); err != nil {
 		t.Errorf("a small message is refused after the camera has reconnected: %v", err)
 	}
-	// A node needs half of this budget for itself, and refuses new clients at three quarters.
-	if limit := int64(w.memory) / 5; w.messageBytes.Load() > limit {
+	if limit := int64(w.memory) / 8 * 5; w.messageBytes.Load() > limit {
 		t.Errorf("%d bytes wait, with a limit of %d", w.messageBytes.Load(), limit)
 	}
+}
+
+func TestOnlyHeavySourcesPauseOnASmallNode(t *testing.T) {
+	const gateway, meter = 1, 2
+	w := newTestWriter()
+	w.memory = 64 << 20
+	for !w.mustPause(gateway) {
+		w.upload(t, 1, 1, 30_000)
+	}
+	// A node needs half of this budget for itself, and refuses new clients at three quarters.
+	if limit := int64(w.memory) / 5; w.backlog() > limit {
+		t.Errorf("%d bytes wait, with a limit of %d", w.backlog(), limit)
+	}
+	if err := w.publish(meter, 100); err != nil || w.mustPause(meter) {
+		t.Errorf("a light source has to pause, or is refused: %v", err)
+	}
+	w.upload(t, 300, 1, 60_000) // many sources that have not paused yet
 }
 
 func TestBlocksAreSmallOnlyWhileTheLinkIsCongested(t *testing.T) {
