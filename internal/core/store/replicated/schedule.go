@@ -56,10 +56,11 @@ func (w *writer) refuses(r *record) bool {
 }
 
 // mustPause reports whether a source should stop sending until its backlog is written. With a small budget, a full
-// backlog would leave no memory for new clients, so heavy sources pause before it reaches its limit.
+// backlog would leave no memory for new clients, so heavy sources pause long before it reaches its limit. Each of them
+// still adds the input of one turn.
 func (w *writer) mustPause(source uint64) bool {
 	affordable := w.memory.Without(nodeMemory).Share(maxWaiting)
-	return affordable < maxWaiting && w.backlog() > affordable && w.backlogOf(source) > quantum
+	return affordable < maxWaiting && w.backlog() > affordable/4 && w.backlogOf(source) > quantum
 }
 
 // work estimates the cost of applying r. The unit is one message for one session.

@@ -289,14 +289,14 @@ func TestMessages(t *testing.T) {
 
 func TestQueuesAreBounded(t *testing.T) {
 	for size, want := range map[int]int{0: maxQueuedMessages, 1 << 20: 64} {
-		q := &queue{messages: make(chan *nats.Msg, maxQueuedMessages)}
+		q := new(queue)
 		m := &Mesh{queues: map[string]*queue{"slow": q}}
 		msg := &nats.Msg{Subject: messageSubject("a", "slow"), Data: make([]byte, size)}
 		for range want + 10 {
 			m.dispatch(msg)
 		}
-		if len(q.messages) != want {
-			t.Errorf("%d messages of %d bytes wait, want %d", len(q.messages), size, want)
+		if q.messages.Len() != want {
+			t.Errorf("%d messages of %d bytes wait, want %d", q.messages.Len(), size, want)
 		}
 	}
 }

@@ -1,12 +1,13 @@
 package mesh
 
 import (
+	"container/list"
 	"context"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"strings"
-	"sync/atomic"
+	"sync"
 
 	"github.com/nats-io/nats.go"
 )
@@ -16,10 +17,40 @@ const (
 	failureHeader     = "Failed" // marks an answer that is the text of an error
 )
 
-// queue holds the messages that wait for a handler.
+// queue holds the messages that wait for a handler. Unlike a channel, it takes memory only while messages wait.
 type queue struct {
-	messages chan *nats.Msg
-	bytes    atomic.Int64
+	wake     chan struct{} // buffered, for one wake-up
+	mu       sync.Mutex
+	messages list.List
+	bytes    int
+}
+
+// push adds a message, and reports false if the queue is full.
+func (q *queue) push(msg *nats.Msg) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.messages.Len() == maxQueuedMessages || q.bytes+len(msg.Data) > maxQueued {
+		return false
+	}
+	q.bytes += len(msg.Data)
+	q.messages.PushBack(msg)
+	select {
+	case q.wake <- struct{}{}:
+	default:
+	}
+	return true
+}
+
+// pop removes the oldest message. It returns nil if there is none.
+func (q *queue) pop() *nats.Msg {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.messages.Len() == 0 {
+		return nil
+	}
+	msg := q.messages.Remove(q.messages.Front()).(*nats.Msg)
+	q.bytes -= len(msg.Data)
+	return msg
 }
 
 // Send sends up to 24 MiB to the handler of another node. Messages of one kind arrive in order, but may be lost.
@@ -65,15 +96,17 @@ func (m *Mesh) Handle(kind string, handler func(data []byte) (answer []byte, err
 	if m.queues[kind] != nil {
 		return fmt.Errorf("message kind %q already has a handler", kind)
 	}
-	q := &queue{messages: make(chan *nats.Msg, maxQueuedMessages)}
+	q := &queue{wake: make(chan struct{}, 1)}
 	m.queues[kind] = q
 	go func() {
 		for m.ctx.Err() == nil {
-			select {
-			case msg := <-q.messages:
-				q.bytes.Add(-int64(len(msg.Data)))
+			if msg := q.pop(); msg != nil {
 				answer, err := handler(msg.Data)
 				respond(msg, answer, err)
+				continue
+			}
+			select {
+			case <-q.wake:
 			case <-m.ctx.Done():
 			}
 		}
@@ -88,14 +121,11 @@ func (m *Mesh) dispatch(msg *nats.Msg) {
 	m.mu.Lock()
 	q := m.queues[kind]
 	m.mu.Unlock()
-	switch size := int64(len(msg.Data)); {
+	switch {
 	case q == nil:
 		respond(msg, nil, fmt.Errorf("node %s has no handler for %q", m.Name(), kind))
-	case len(q.messages) == cap(q.messages) || q.bytes.Load()+size > maxQueued:
+	case !q.push(msg):
 		respond(msg, nil, fmt.Errorf("node %s is overloaded", m.Name()))
-	default:
-		q.bytes.Add(size)
-		q.messages <- msg
 	}
 }
 
