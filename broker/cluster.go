@@ -167,14 +167,16 @@ func (b *Broker) forgetSession(s *session) {
 	b.forgetSubscriptions(s)
 }
 
-func (node) outrunsStore(w *worker, c *conn) bool {
-	w.stored = 0
-	s := c.s.inCluster()
-	if !s.Behind() {
-		return false
-	}
-	done := s.Flush(&storeWaiter{c: c}, 0)
-	return !done
+// outrunsLog reports whether a client publishes so much faster than the cluster's log that it has to wait. An evicted
+// connection never waits, because its unread messages would be dropped.
+func (c *conn) outrunsLog() bool {
+	return c.b.cluster != nil && c.state == stOnline && !c.evicted() && c.s.inCluster().Behind()
+}
+
+// wakeWhenLogged wakes the connection when its earlier messages are in the log.
+func (c *conn) wakeWhenLogged(w *worker) {
+	flush := func(tok uint64) bool { return c.s.inCluster().Flush(c, tok) }
+	_ = c.callStore(w, flush, func(*worker, error) error { return nil }) // only the callback could fail
 }
 
 // answerPing sends a PINGRESP once the client's earlier packets have taken effect. Clients rely on this order, for
@@ -228,7 +230,6 @@ func (w *worker) distributeInCluster(m *publication) (outcome, error) {
 	if _, err := w.b.store.Publish(m.msg, nil, m.inbound, m.completer, m.token); err != nil {
 		return 0, err
 	}
-	w.stored += len(m.msg.Bytes())
 	return pending, nil
 }
 

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"encoding/binary"
 	"io"
+	"net"
 	"strconv"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -104,32 +106,65 @@ func TestSparkplugInCluster(t *testing.T) {
 	}
 }
 
-// The burst is larger than the backlog that a node with this budget may have.
+// smallNode returns a node with little memory and a slow log.
+func smallNode(t *testing.T) inprocess.Node {
+	o := broker.Options{MaxMemory: 48 << 20}
+	broker.IgnoreProcessMemory(&o)
+	n := inprocess.PipedCluster(t, o)[0]
+	n.Network.Lag(100 * time.Millisecond)
+	return n
+}
+
+// upload connects a gateway that publishes count messages with QoS 1, without waiting for acknowledgements. It returns
+// the bytes that the broker should answer.
+func upload(t *testing.T, n inprocess.Node, count uint16) (c net.Conn, answers []byte) {
+	t.Helper()
+	c, err := n.Pipes.Dial(t.Context(), "", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { c.Close() })
+	burst := (&packet.Connect{Version: packet.V311, ClientID: "gateway"}).Append(nil, packet.V311)
+	answers = []byte{0x20, 2, 0, 0}
+	for id := uint16(1); id <= count; id++ {
+		body := binary.BigEndian.AppendUint16([]byte("\x00\x01t"), id)
+		body = append(body, make([]byte, 30_000)...)
+		burst = binary.AppendUvarint(append(burst, 0x32), uint64(len(body)))
+		burst = append(burst, body...)
+		answers = binary.BigEndian.AppendUint16(append(answers, 0x40, 2), id)
+	}
+	go c.Write(burst)
+	return c, answers
+}
+
 func TestBurstWaitsForTheLogOfASmallNode(t *testing.T) {
 	inprocess.Bubble(t, func(t *testing.T) {
-		const count = 1500
-		o := broker.Options{MaxMemory: 64 << 20}
-		broker.IgnoreProcessMemory(&o)
-		n := inprocess.PipedCluster(t, o)[0]
-		c, err := n.Pipes.Dial(t.Context(), "", "")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer c.Close()
-		n.Network.Lag(10 * time.Millisecond)
-		burst := (&packet.Connect{Version: packet.V311, ClientID: "gateway"}).Append(nil, packet.V311)
-		want := []byte{0x20, 2, 0, 0}
-		for id := uint16(1); id <= count; id++ {
-			body := binary.BigEndian.AppendUint16([]byte("\x00\x01t"), id)
-			body = append(body, make([]byte, 30_000)...)
-			burst = binary.AppendUvarint(append(burst, 0x32), uint64(len(body)))
-			burst = append(burst, body...)
-			want = binary.BigEndian.AppendUint16(append(want, 0x40, 2), id)
-		}
-		go c.Write(burst)
+		c, want := upload(t, smallNode(t), 1100) // more than the limit of the backlog
 		got := make([]byte, len(want))
 		if read, err := io.ReadFull(c, got); err != nil || !bytes.Equal(got, want) {
 			t.Errorf("got %d bytes of acknowledgements, want %d in order: %v", read, len(want), err)
+		}
+	})
+}
+
+func TestTakeoverReadsTheRestOfABurstThatWaitsForTheLog(t *testing.T) {
+	inprocess.Bubble(t, func(t *testing.T) {
+		const count = 600
+		n := smallNode(t)
+		var delivered atomic.Int64
+		if _, err := n.Subscribe("t", broker.SubscribeOptions{}, func(*broker.Message) { delivered.Add(1) }); err != nil {
+			t.Fatal(err)
+		}
+		old, _ := upload(t, n, count)
+		if _, err := io.ReadFull(old, make([]byte, 8)); err != nil { // the CONNACK and a PUBACK
+			t.Fatal(err)
+		}
+		go io.Copy(io.Discard, old)
+		fresh, _ := upload(t, n, 0)
+		go io.Copy(io.Discard, fresh)
+		time.Sleep(time.Minute) // on the clock of the bubble
+		if delivered.Load() != count {
+			t.Errorf("%d of %d messages have arrived", delivered.Load(), count)
 		}
 	})
 }

@@ -32,9 +32,11 @@ func (c *conn) waitsForCommit(w *worker) bool {
 	return false
 }
 
-// outrunsStore implements shape. Asking the store takes a lock, so a worker asks only once per smallPacket bytes.
-func (single) outrunsStore(w *worker, c *conn) bool {
-	if w.stored < smallPacket {
+// outrunsStore reports whether a client has to wait because it publishes faster than the store can write. The receive
+// window does not prevent that, because it limits neither QoS 0 messages nor bytes. Asking the store takes a lock, so a
+// worker asks only once per smallPacket bytes.
+func (c *conn) outrunsStore(w *worker) bool {
+	if w.stored < smallPacket || w.counts.messages == 0 {
 		return false
 	}
 	w.stored = 0

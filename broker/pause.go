@@ -119,7 +119,9 @@ func (c *conn) pauseIfCongested(w *worker) error {
 	case queued/4 >= w.opts.MaxOutboundBytes && !c.evicted():
 	case c.calls != nil && len(c.calls.pending) >= maxStoreCalls:
 	case c.s.in != nil && c.s.in.Waiting() >= maxPendingAcks: // 3.x has no Receive Maximum
-	case w.stored > 0 && w.counts.messages > 0 && w.b.shape.outrunsStore(w, c):
+	case c.flags&flagPublishStored != 0 && w.counts.messages > 0 && c.outrunsLog():
+		c.wakeWhenLogged(w)
+	case c.outrunsStore(w):
 		return c.pauseAfterPacket(forMemory)
 	default:
 		return nil
@@ -135,6 +137,9 @@ func (c *conn) congestionOver(w *worker) bool {
 		return false
 	}
 	if c.calls != nil && len(c.calls.pending) >= maxStoreCalls/2 {
+		return false
+	}
+	if c.calls != nil && len(c.calls.pending) > 0 && c.outrunsLog() { // the end of a call wakes the connection
 		return false
 	}
 	return c.s.in == nil || c.s.in.Waiting() < maxPendingAcks/2

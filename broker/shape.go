@@ -55,9 +55,6 @@ type shape interface {
 	// willRevoked is called when the access rules have removed a will.
 	willRevoked(s *session)
 	answerPing(w *worker, c *conn) error
-	// outrunsStore reports whether a client has to wait because it publishes faster than the store can write. The
-	// receive window limits neither QoS 0 messages nor bytes. A client that waits is woken with sigMemoryFree.
-	outrunsStore(w *worker, c *conn) bool
 	// routesInStore reports whether a subscription takes effect in the store, which also chooses the members of shared
 	// subscriptions.
 	routesInStore() bool

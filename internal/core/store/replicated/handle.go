@@ -229,14 +229,6 @@ func (h *handle) End(c store.Completer, tok uint64) (shared []store.Delivery, do
 // Flush implements store.ClusterSession by writing a record that changes nothing.
 func (h *handle) Flush(c store.Completer, tok uint64) (done bool) { return h.Unsubscribe(nil, c, tok) }
 
-// Behind implements store.ClusterSession.
-func (h *handle) Behind() bool {
-	w := &h.e.writer
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.mustPause(h.epoch)
-}
-
 func (h *handle) DropWill() { h.propose(record{kind: kindDropWill}, nil, 0) }
 
 // Abandon implements store.ClusterSession. If this handle's claim created the session, Abandon ends the session,
@@ -249,4 +241,5 @@ func (h *handle) Abandon() {
 	}
 }
 
+func (h *handle) Behind() bool { return h.e.writer.mustPause(h.epoch) }
 func (h *handle) CutOff() bool { return h.cutOff.Load() }
