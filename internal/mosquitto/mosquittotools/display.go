@@ -1,6 +1,7 @@
 package mosquittotools
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"time"
@@ -9,9 +10,9 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/tools/show"
 )
 
-// printRates prints the lines of --message-rate until the subscriber ends.
-func (x *subscriber) printRates() {
-	for clock.Sleep(x.ctx, time.Second) == nil {
+// printRates prints the lines of --message-rate until ctx is done.
+func (x *subscriber) printRates(ctx context.Context) {
+	for clock.Sleep(ctx, time.Second) == nil {
 		if _, err := fmt.Fprintf(x.out, "%d msgs/s\n", x.arrived.Swap(0)); err != nil {
 			x.stop(err)
 		}

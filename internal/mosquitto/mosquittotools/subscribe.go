@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/tools/show"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/topic"
@@ -54,7 +55,7 @@ func (t *tool) subscribe(ctx context.Context) error {
 	}
 	go x.sendSubscriptions()
 	if t.rate {
-		go x.printRates()
+		defer background.Start(x.ctx, x.printRates)()
 	}
 	select {
 	case <-x.ctx.Done():
