@@ -176,7 +176,7 @@ func (c *conn) outrunsLog() bool {
 // wakeWhenLogged wakes the connection when its earlier messages are in the log.
 func (c *conn) wakeWhenLogged(w *worker) {
 	flush := func(tok uint64) bool { return c.s.inCluster().Flush(c, tok) }
-	_ = c.callStore(w, flush, func(*worker, error) error { return nil }) // only the callback could fail
+	_ = c.callStore(w, flush, func(*worker, error) error { return nil }) // returns the callback's error: nil
 }
 
 // answerPing sends a PINGRESP once the client's earlier packets have taken effect. Clients rely on this order, for

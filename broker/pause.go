@@ -139,7 +139,7 @@ func (c *conn) congestionOver(w *worker) bool {
 	if c.calls != nil && len(c.calls.pending) >= maxStoreCalls/2 {
 		return false
 	}
-	if c.calls != nil && len(c.calls.pending) > 0 && c.outrunsLog() { // the end of a call wakes the connection
+	if c.calls != nil && len(c.calls.pending) > 0 && c.outrunsLog() { // checked again when a store call completes
 		return false
 	}
 	return c.s.in == nil || c.s.in.Waiting() < maxPendingAcks/2
