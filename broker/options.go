@@ -285,9 +285,9 @@ type QueueOptions struct {
 	// Policy says what a full queue does: drop its oldest message, drop the new one, or refuse the publisher (MQTT 5:
 	// reason code 0x97).
 	Policy QueuePolicy `key:"policy" default:"drop_oldest" words:"drop_oldest drop_new refuse"`
-	// MinRate makes publishers wait while they fill the queue of a connected subscriber with QoS 1 or 2, if that
-	// subscriber takes at least this many messages per second. A message over 1 KiB counts once for each KiB. A slower
-	// subscriber delays them for ten seconds at most. 0: publishers never wait for subscribers.
+	// MinRate is the number of messages per second that a connected subscriber must take for publishers to wait while
+	// they fill its queue with QoS 1 or 2. A message over 1 KiB counts once for each KiB. A slower subscriber delays
+	// them for ten seconds at most. 0: publishers never wait for subscribers.
 	//
 	// -1 means the same as 0.
 	MinRate int `key:"min_rate" range:"0..1000000" go:"-1..1000000"`
