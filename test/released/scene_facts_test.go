@@ -28,15 +28,14 @@ var rowKeys = [][]string{
 var (
 	timestamp  = regexp.MustCompile(`\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d)`)
 	loopback   = regexp.MustCompile(`127\.0\.0\.1((:|; MqttPort )\d+)?`)
-	randomID   = regexp.MustCompile(`"[0-9a-f]{16}"`) // of a broker, in the loop mark of a bridge
+	loopMark   = regexp.MustCompile(`^[0-9a-f]{1,16}$`) // a hash of the broker's random ID, without leading zeros
 	keysOfPath = regexp.MustCompile(`\[[^]]*]`)
 )
 
-// parseFacts reads a sequence of JSON values. It leaves out timestamps, addresses, random IDs and the fields in omit.
+// parseFacts reads a sequence of JSON values. It leaves out timestamps, addresses, loop marks and the fields in omit.
 func parseFacts(text string, omit []string) (facts, error) {
 	text = timestamp.ReplaceAllString(text, "TIME")
 	text = loopback.ReplaceAllString(text, "ADDRESS")
-	text = randomID.ReplaceAllString(text, `"ID"`)
 	d := json.NewDecoder(strings.NewReader(text))
 	d.UseNumber()
 	var rows []any
@@ -73,6 +72,9 @@ func (f facts) add(path string, value any, omit []string) {
 			f.add(path+"["+key+"]", row, omit)
 		}
 	case string:
+		if strings.HasSuffix(path, "[myelin-via].value") {
+			v = loopMark.ReplaceAllString(v, "ID")
+		}
 		if v != "TIME" {
 			f[path] = "'" + v + "'"
 		}
@@ -128,6 +130,9 @@ func TestSceneComparison(t *testing.T) {
 		{`{"a":1}`, `{"a":1,"new":[{"b":2}]}`, ""},
 		{`{"name":"x"} {"name":"y"}`, `{"name":"y"} {"name":"x"}`, ""},
 		{`{"at":"2026-01-01T00:00:00Z","to":"127.0.0.1:1","pid":1}`, `{"at":"2030-05-06T07:08:09.1+02:00","to":"127.0.0.1:2"}`, ""},
+		{`{"name":"myelin-via","value":"a59657444523b7aa"}`, `{"name":"myelin-via","value":"59657444523b7aa"}`, ""},
+		{`{"name":"myelin-via","value":"7aa"}`, `{"name":"myelin-via","value":""}`, "[myelin-via].value was 'ID', is ''"},
+		{`{"a":"0123456789abcdef"}`, `{"a":"0123456789abcdee"}`, "[#1].a was '0123456789abcdef', is '0123456789abcdee'"},
 		{`{"a":1}`, `{"a":"1"}`, "[#1].a was 1, is '1'"},
 		{`{"a":1}`, `{}`, "[#1].a was 1, is nothing"},
 		{`{"name":"x","a":1}`, ``, "[x] was a row, is nothing"},
