@@ -53,7 +53,7 @@ func (t *tool) subscribe(ctx context.Context) error {
 	if t.limit > 0 {
 		defer time.AfterFunc(t.limit, func() { x.stop(errTimeout) }).Stop()
 	}
-	go x.sendSubscriptions()
+	defer background.Start(x.ctx, x.sendSubscriptions)()
 	if t.rate {
 		defer background.Start(x.ctx, x.printRates)()
 	}
@@ -78,8 +78,8 @@ func (t *tool) end(interrupted bool) {
 }
 
 // subscribeAll subscribes to the topics, and reports whether the tool continues.
-func (x *subscriber) subscribeAll() bool {
-	_, err := x.c.Subscribe(x.ctx, x.take, x.subscriptions(x.topics...)...)
+func (x *subscriber) subscribeAll(ctx context.Context) bool {
+	_, err := x.c.Subscribe(ctx, x.take, x.subscriptions(x.topics...)...)
 	refused, isRefused := errors.AsType[*client.SubscribeError](err)
 	if !isRefused {
 		return err == nil
@@ -94,12 +94,12 @@ func (x *subscriber) subscribeAll() bool {
 }
 
 // sendSubscriptions begins and ends the subscriptions of the command line.
-func (x *subscriber) sendSubscriptions() {
-	if len(x.topics) > 0 && !x.subscribeAll() {
+func (x *subscriber) sendSubscriptions(ctx context.Context) {
+	if len(x.topics) > 0 && !x.subscribeAll(ctx) {
 		return
 	}
 	if len(x.unsubscribe) > 0 {
-		if err := x.c.Unsubscribe(x.ctx, x.unsubscribe...); err != nil && x.ctx.Err() == nil {
+		if err := x.c.Unsubscribe(ctx, x.unsubscribe...); err != nil && ctx.Err() == nil {
 			x.complain("Warning: %s", show.Clean(err.Error()))
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -28,5 +29,46 @@ func TestRemoveManyRetained(t *testing.T) {
 	code := Run(ctx, "mosquitto_sub", Process{Args: args, Stdout: io.Discard, Stderr: &said})
 	if code != 0 || ctx.Err() != nil {
 		t.Errorf("got the exit code %d and %v, want an end after %d messages: %s", code, ctx.Err(), n, &said)
+	}
+}
+
+// interruptedOutput interrupts the tool during a slow write.
+type interruptedOutput struct {
+	interrupt func()
+	written   atomic.Bool
+}
+
+func (o *interruptedOutput) Write(b []byte) (int, error) {
+	o.interrupt()
+	time.Sleep(200 * time.Millisecond) // a tool that does not wait returns in this time
+	o.written.Store(true)
+	return len(b), nil
+}
+
+type denyAll struct{}
+
+func (denyAll) Access(*broker.AccessRequest, func()) broker.Decision { return broker.Deny }
+func (denyAll) Epoch() uint32                                        { return 0 }
+
+func TestSubscriberReturnsAfterItsLastWrite(t *testing.T) {
+	for name, x := range map[string]struct {
+		options broker.Options
+		flags   string
+	}{
+		"message rate":         {flags: "--message-rate"},
+		"refused subscription": {options: broker.Options{Authorizer: denyAll{}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			_, url := inprocess.Start(t, x.options, broker.Listener{URL: "tcp://127.0.0.1:0"})
+			args := strings.Fields(fmt.Sprintf("-L %s/a %s", strings.Replace(url, "tcp", "mqtt", 1), x.flags))
+			out := &interruptedOutput{interrupt: cancel}
+			Run(ctx, "mosquitto_sub", Process{Args: args, Stdout: out, Stderr: out})
+			if !out.written.Load() {
+				t.Error("the tool returned before its output was written")
+			}
+		})
 	}
 }
