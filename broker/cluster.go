@@ -167,16 +167,12 @@ func (b *Broker) forgetSession(s *session) {
 	b.forgetSubscriptions(s)
 }
 
-// outrunsLog reports whether a client publishes so much faster than the cluster's log that it has to wait. An evicted
-// connection never waits, because its unread messages would be dropped.
+// outrunsLog reports whether a client publishes so much faster than the cluster's log that it has to wait. Only a client
+// that expects an acknowledgement waits. Any other may close its connection, and a TCP reset would then discard its
+// unread messages. An evicted connection never waits, because its unread messages would be dropped.
 func (c *conn) outrunsLog() bool {
-	return c.b.cluster != nil && c.state == stOnline && !c.evicted() && c.s.inCluster().Behind()
-}
-
-// wakeWhenLogged wakes the connection when its earlier messages are in the log.
-func (c *conn) wakeWhenLogged(w *worker) {
-	flush := func(tok uint64) bool { return c.s.inCluster().Flush(c, tok) }
-	_ = c.callStore(w, flush, func(*worker, error) error { return nil }) // returns the callback's error: nil
+	expectsAck := c.s.in != nil && c.s.in.Waiting() > 0
+	return c.b.cluster != nil && expectsAck && c.state == stOnline && !c.evicted() && c.s.inCluster().Behind()
 }
 
 // answerPing sends a PINGRESP once the client's earlier packets have taken effect. Clients rely on this order, for

@@ -106,12 +106,14 @@ func TestSparkplugInCluster(t *testing.T) {
 	}
 }
 
+const logLag = 100 * time.Millisecond
+
 // smallNode returns a node with little memory and a slow log.
 func smallNode(t *testing.T) inprocess.Node {
 	o := broker.Options{MaxMemory: 48 << 20}
 	broker.IgnoreProcessMemory(&o)
 	n := inprocess.PipedCluster(t, o)[0]
-	n.Network.Lag(100 * time.Millisecond)
+	n.Network.Lag(logLag)
 	return n
 }
 
@@ -165,6 +167,25 @@ func TestTakeoverReadsTheRestOfABurstThatWaitsForTheLog(t *testing.T) {
 		time.Sleep(time.Minute) // on the clock of the bubble
 		if delivered.Load() != count {
 			t.Errorf("%d of %d messages have arrived", delivered.Load(), count)
+		}
+	})
+}
+
+// A publisher that expects no answer may close its connection at any time, and then loses what the node has not read.
+func TestSmallNodeReadsAQoS0BurstAtOnce(t *testing.T) {
+	inprocess.Bubble(t, func(t *testing.T) {
+		c, connack := upload(t, smallNode(t), 0)
+		if _, err := io.ReadFull(c, connack); err != nil {
+			t.Fatal(err)
+		}
+		body := append([]byte("\x00\x01t"), make([]byte, 30_000)...)
+		retained := append(binary.AppendUvarint([]byte{0x31}, uint64(len(body))), body...)
+		began := time.Now()
+		if _, err := c.Write(bytes.Repeat(retained, 600)); err != nil {
+			t.Fatal(err)
+		}
+		if took := time.Since(began); took >= logLag { // on the clock of the bubble
+			t.Errorf("the node took %v to read the burst, so it waited for the log", took)
 		}
 	})
 }

@@ -119,8 +119,7 @@ func (c *conn) pauseIfCongested(w *worker) error {
 	case queued/4 >= w.opts.MaxOutboundBytes && !c.evicted():
 	case c.calls != nil && len(c.calls.pending) >= maxStoreCalls:
 	case c.s.in != nil && c.s.in.Waiting() >= maxPendingAcks: // 3.x has no Receive Maximum
-	case c.flags&flagPublishStored != 0 && w.counts.messages > 0 && c.outrunsLog():
-		c.wakeWhenLogged(w)
+	case w.counts.messages > 0 && c.outrunsLog():
 	case c.outrunsStore(w):
 		return c.pauseAfterPacket(forMemory)
 	default:
@@ -139,7 +138,7 @@ func (c *conn) congestionOver(w *worker) bool {
 	if c.calls != nil && len(c.calls.pending) >= maxStoreCalls/2 {
 		return false
 	}
-	if c.calls != nil && len(c.calls.pending) > 0 && c.outrunsLog() { // checked again when a store call completes
+	if c.outrunsLog() { // checked again when a message is committed
 		return false
 	}
 	return c.s.in == nil || c.s.in.Waiting() < maxPendingAcks/2
