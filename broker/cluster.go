@@ -167,9 +167,8 @@ func (b *Broker) forgetSession(s *session) {
 	b.forgetSubscriptions(s)
 }
 
-// outrunsLog reports whether a client publishes so much faster than the cluster's log that it has to wait. Only a client
-// that expects an acknowledgement waits. Any other may close its connection, and a TCP reset would then discard its
-// unread messages. An evicted connection never waits, because its unread messages would be dropped.
+// outrunsLog reports whether a client has to wait for the cluster's log. A connection that closes during the wait loses
+// its unread messages, so a client waits only if it expects an acknowledgement and has not been evicted.
 func (c *conn) outrunsLog() bool {
 	expectsAck := c.s.in != nil && c.s.in.Waiting() > 0
 	return c.b.cluster != nil && expectsAck && c.state == stOnline && !c.evicted() && c.s.inCluster().Behind()

@@ -106,12 +106,17 @@ func TestSparkplugInCluster(t *testing.T) {
 	}
 }
 
-const logLag = 100 * time.Millisecond
+const (
+	logLag      = 100 * time.Millisecond
+	smallBudget = 48 << 20
+)
 
 // smallNode returns a node with little memory and a slow log.
-func smallNode(t *testing.T) inprocess.Node {
-	o := broker.Options{MaxMemory: 48 << 20}
-	broker.IgnoreProcessMemory(&o)
+func smallNode(t *testing.T) inprocess.Node { return smallNodeUsing(t, new(atomic.Int64)) }
+
+func smallNodeUsing(t *testing.T, memory *atomic.Int64) inprocess.Node {
+	o := broker.Options{MaxMemory: smallBudget}
+	broker.SetMemoryInUse(&o, memory.Load)
 	n := inprocess.PipedCluster(t, o)[0]
 	n.Network.Lag(logLag)
 	return n
@@ -186,6 +191,25 @@ func TestSmallNodeReadsAQoS0BurstAtOnce(t *testing.T) {
 		}
 		if took := time.Since(began); took >= logLag { // on the clock of the bubble
 			t.Errorf("the node took %v to read the burst, so it waited for the log", took)
+		}
+	})
+}
+
+func TestBacklogDoesNotMakeANodeBusy(t *testing.T) {
+	inprocess.Bubble(t, func(t *testing.T) {
+		var memory atomic.Int64
+		n := smallNodeUsing(t, &memory)
+		c, _ := upload(t, n, 1100)
+		go io.Copy(io.Discard, c)
+		time.Sleep(time.Second) // on the clock of the bubble
+		memory.Store(smallBudget / 100 * 77)
+		time.Sleep(time.Second)
+		if got := n.Stats().Load; got != broker.Normal {
+			t.Errorf("during the upload, the load is %v, want %v", got, broker.Normal)
+		}
+		time.Sleep(time.Minute)
+		if got := n.Stats().Load; got != broker.Busy {
+			t.Errorf("with the same memory in use after the upload, the load is %v, want %v", got, broker.Busy)
 		}
 	})
 }

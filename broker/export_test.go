@@ -1,6 +1,4 @@
 package broker
 
-// IgnoreProcessMemory keeps the memory of the test's process from counting against MaxMemory.
-func IgnoreProcessMemory(o *Options) {
-	o.memoryInUse = func() int64 { return 0 }
-}
+// SetMemoryInUse replaces the memory of the test's process, which counts against MaxMemory.
+func SetMemoryInUse(o *Options, inUse func() int64) { o.memoryInUse = inUse }

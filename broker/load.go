@@ -57,7 +57,11 @@ func (b *Broker) watchLoad(ctx context.Context) {
 // updateLoad measures the lag, the memory and the waiting connections, and updates the load level.
 func (b *Broker) updateLoad(inUse func() int64) {
 	o := b.options()
-	s := overload.Sample{Lag: b.net.Lag(), Memory: b.memoryNeeded(inUse), Budget: o.MaxMemory, Connects: b.net.ConnectLoad()}
+	s := overload.Sample{Lag: b.net.Lag(), Budget: o.MaxMemory, Connects: b.net.ConnectLoad()}
+	if b.cluster != nil {
+		s.Backlog = b.cluster.Backlog()
+	}
+	s.Memory = b.memoryNeeded(inUse, s.Backlog)
 	if r, ok := o.Authenticator.(DelayReporter); ok {
 		s.AuthWait = r.Wait()
 	}
@@ -65,8 +69,8 @@ func (b *Broker) updateLoad(inUse func() int64) {
 }
 
 // memoryNeeded returns the memory in use. If memory is short, it first releases the caches of the store.
-func (b *Broker) memoryNeeded(inUse func() int64) int64 {
-	return b.load.MemoryNeeded(inUse, b.options().MaxMemory, func() {
+func (b *Broker) memoryNeeded(inUse func() int64, backlog int64) int64 {
+	return b.load.MemoryNeeded(inUse, b.options().MaxMemory, backlog, func() {
 		if c := b.optional.cacher; c != nil {
 			c.ReleaseCaches()
 		}

@@ -81,7 +81,7 @@ func TestCachesAreReleasedBeforeARefusal(t *testing.T) {
 	defer b.Close()
 	for cached, want := range map[int64]int64{70 << 20: 70 << 20, 80 << 20: 0} {
 		s.cached = cached
-		if got := b.memoryNeeded(func() int64 { return s.cached }); got != want {
+		if got := b.memoryNeeded(func() int64 { return s.cached }, 0); got != want {
 			t.Errorf("with %d bytes cached %d are needed, want %d", cached, got, want)
 		}
 	}

@@ -21,14 +21,6 @@ func (m Memory) Share(full int64) int64 {
 	return full * max(int64(m), ample/32) / ample
 }
 
-// Without returns what is left of the budget after some bytes. An unlimited budget stays unlimited.
-func (m Memory) Without(bytes Memory) Memory {
-	if m <= 0 {
-		return m
-	}
-	return max(m-bytes, 1)
-}
-
 // AlwaysStored is the payload size up to which a message can be stored regardless of the budget.
 const AlwaysStored = 1 << 20
 

@@ -32,6 +32,7 @@ func (l Level) String() string { return [...]string{"ok", "crowded", "busy", "sh
 type Sample struct {
 	Lag            time.Duration // of the slowest loop
 	Memory, Budget int64         // in bytes; a budget of 0 is no limit
+	Backlog        int64         // the part of Memory that waits for a cluster's log
 	Connects       transport.ConnectLoad
 	AuthWait       time.Duration // how long clients wait for the Authenticator
 }
@@ -71,7 +72,8 @@ func (m *Meter) Last() (lag time.Duration, memory int64) {
 func (m *Meter) Update(s Sample, log *slog.Logger) {
 	m.lag.Store(int64(s.Lag))
 	m.memory.Store(s.Memory)
-	f := figures{lag: time.Duration(m.sustainedLag.add(int64(s.Lag))), memory: s.Memory, budget: s.Budget}
+	f := figures{memory: s.Memory, budget: s.Budget, backlog: s.Backlog}
+	f.lag = time.Duration(m.sustainedLag.add(int64(s.Lag)))
 	if m.IgnoreLag {
 		f.lag = 0
 	}
@@ -102,10 +104,10 @@ const releaseEvery = 2 * time.Second
 // MemoryNeeded returns the memory in use. If the amount is so high that clients would be refused, it releases the
 // caches, collects garbage and measures again. Without a forced collection, the figure would never fall on an idle
 // broker.
-func (m *Meter) MemoryNeeded(inUse func() int64, budget int64, releaseCaches func()) int64 {
+func (m *Meter) MemoryNeeded(inUse func() int64, budget, backlog int64, releaseCaches func()) int64 {
 	memory := inUse()
 	begin := time.Now()
-	is, _ := assess(m.Level(), figures{memory: memory, budget: budget})
+	is, _ := assess(m.Level(), figures{memory: memory, budget: budget, backlog: backlog})
 	if is < Busy || (m.Level() >= Busy && begin.Before(m.nextRelease)) {
 		return memory
 	}
@@ -162,11 +164,13 @@ const (
 type figures struct {
 	lag            time.Duration
 	memory, budget int64 // a budget of 0 is no limit
+	backlog        int64 // see Sample
 	crowd          int64 // in percent
 	waiting        string
 }
 
-// assess returns the load level for these figures, given the last level.
+// assess returns the load level for these figures, given the last level. The backlog does not count towards Busy,
+// because uploads would then lock out other clients. It counts towards Shedding, which keeps memory from running out.
 func assess(was Level, f figures) (is Level, why string) {
 	over := func(state Level, value, mark int64) bool {
 		if was >= state {
@@ -175,12 +179,12 @@ func assess(was Level, f figures) (is Level, why string) {
 		return value >= mark
 	}
 	for _, x := range []struct {
-		state  Level
-		lag    time.Duration
-		memory int64
-	}{{Shedding, sheddingLag, sheddingMemory}, {Busy, busyLag, busyMemory}} {
+		state           Level
+		lag             time.Duration
+		memory, percent int64
+	}{{Shedding, sheddingLag, f.memory, sheddingMemory}, {Busy, busyLag, f.memory - f.backlog, busyMemory}} {
 		switch {
-		case f.budget > 0 && over(x.state, f.memory, f.budget/100*x.memory):
+		case f.budget > 0 && over(x.state, x.memory, f.budget/100*x.percent):
 			return x.state, fmt.Sprintf("%d MiB of memory are in use, the budget is %d MiB", f.memory>>20, f.budget>>20)
 		case over(x.state, int64(f.lag), int64(x.lag)):
 			return x.state, fmt.Sprintf("messages wait %v for their turn", f.lag.Round(time.Millisecond))

@@ -40,6 +40,23 @@ func TestLoadLevels(t *testing.T) {
 	}
 }
 
+func TestBacklogCountsOnlyForShedding(t *testing.T) {
+	const mib = 1 << 20
+	for _, x := range []struct {
+		memory, backlog int64
+		want            Level
+	}{
+		{89, 15, Normal},
+		{89, 14, Busy},
+		{90, 50, Shedding},
+	} {
+		got, _ := assess(Normal, figures{memory: x.memory * mib, backlog: x.backlog * mib, budget: 100 * mib})
+		if got != x.want {
+			t.Errorf("%d of 100 MiB, with a backlog of %d MiB: got %v, want %v", x.memory, x.backlog, got, x.want)
+		}
+	}
+}
+
 // TestLagMustLast checks that a short lag is no overload.
 func TestLagMustLast(t *testing.T) {
 	var l sustained

@@ -62,6 +62,8 @@ type Cluster interface {
 	// Underway returns how full, in percent, an empty queue would be with the messages that are on their way to the
 	// queues. See Fill.Expected.
 	Underway() int
+	// Backlog returns the bytes of this node's messages that wait for the log.
+	Backlog() int64
 	// Absent returns the number of sessions that are connected to no node.
 	Absent() int
 	// EndSession ends the session of an absent client. It blocks.

@@ -61,6 +61,9 @@ func (e *Engine) Underway() int {
 	return empty.expected(0)
 }
 
+// Backlog implements store.Cluster.
+func (e *Engine) Backlog() int64 { return e.writer.messageBytes.Load() }
+
 func (e *Engine) underway() amount {
 	return amount{int(e.writer.messages.Load()), int(min(e.writer.messageBytes.Load(), 1<<30))}
 }

@@ -60,9 +60,10 @@ func (w *writer) mustPause(source uint64) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	const inputPerSource = 128 << 10 // one more read, and the buffer for an incomplete packet
-	affordable := w.memory.Without(nodeMemory).Share(maxWaiting)
+	affordable := max(w.memory-nodeMemory, 1).Share(maxWaiting)
+	smallBudget := w.memory > 0 && affordable < maxWaiting
 	needed := w.backlog() + int64(len(w.mainLane.sources))*inputPerSource
-	return affordable < maxWaiting && needed > affordable && w.backlogOf(source) > quantum
+	return smallBudget && needed > affordable && w.backlogOf(source) > quantum
 }
 
 // work estimates the cost of applying r. The unit is one message for one session.
