@@ -167,13 +167,6 @@ func (b *Broker) forgetSession(s *session) {
 	b.forgetSubscriptions(s)
 }
 
-// outrunsLog reports whether a client has to wait for the cluster's log. A connection that closes during the wait loses
-// its unread messages, so a client waits only if it expects an acknowledgement and has not been evicted.
-func (c *conn) outrunsLog() bool {
-	expectsAck := c.s.in != nil && c.s.in.Waiting() > 0
-	return c.b.cluster != nil && expectsAck && c.state == stOnline && !c.evicted() && c.s.inCluster().Behind()
-}
-
 // answerPing sends a PINGRESP once the client's earlier packets have taken effect. Clients rely on this order, for
 // example to confirm a retained message with QoS 0. The ping of an idle client does not go through the cluster's log.
 func (node) answerPing(w *worker, c *conn) error {

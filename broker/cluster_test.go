@@ -1,10 +1,8 @@
 package broker_test
 
 import (
-	"bytes"
 	"encoding/binary"
 	"io"
-	"net"
 	"strconv"
 	"sync/atomic"
 	"testing"
@@ -109,12 +107,11 @@ func TestSparkplugInCluster(t *testing.T) {
 const (
 	logLag      = 100 * time.Millisecond
 	smallBudget = 48 << 20
+	uploadCount = 600
 )
 
-// smallNode returns a node with little memory and a slow log.
-func smallNode(t *testing.T) inprocess.Node { return smallNodeUsing(t, new(atomic.Int64)) }
-
-func smallNodeUsing(t *testing.T, memory *atomic.Int64) inprocess.Node {
+// smallNode returns a node with a small budget and a slow log. memory holds the bytes that count as in use.
+func smallNode(t *testing.T, memory *atomic.Int64) inprocess.Node {
 	o := broker.Options{MaxMemory: smallBudget}
 	broker.SetMemoryInUse(&o, memory.Load)
 	n := inprocess.PipedCluster(t, o)[0]
@@ -122,75 +119,51 @@ func smallNodeUsing(t *testing.T, memory *atomic.Int64) inprocess.Node {
 	return n
 }
 
-// upload connects a gateway that publishes count messages with QoS 1, without waiting for acknowledgements. It returns
-// the bytes that the broker should answer.
-func upload(t *testing.T, n inprocess.Node, count uint16) (c net.Conn, answers []byte) {
+// upload connects a gateway, and publishes 18 MB with QoS 1, which the backlog of a small node can hold.
+// It does not wait for acknowledgements, and returns how long the node took to read the messages.
+func upload(t *testing.T, n inprocess.Node) time.Duration {
 	t.Helper()
 	c, err := n.Pipes.Dial(t.Context(), "", "")
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { c.Close() })
-	burst := (&packet.Connect{Version: packet.V311, ClientID: "gateway"}).Append(nil, packet.V311)
-	answers = []byte{0x20, 2, 0, 0}
-	for id := uint16(1); id <= count; id++ {
+	connect := packet.Connect{Version: packet.V311, ClientID: "gateway"}
+	if _, err := c.Write(connect.Append(nil, packet.V311)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := io.ReadFull(c, make([]byte, 4)); err != nil { // the CONNACK
+		t.Fatal(err)
+	}
+	go io.Copy(io.Discard, c)
+	var burst []byte
+	for id := uint16(1); id <= uploadCount; id++ {
 		body := binary.BigEndian.AppendUint16([]byte("\x00\x01t"), id)
 		body = append(body, make([]byte, 30_000)...)
 		burst = binary.AppendUvarint(append(burst, 0x32), uint64(len(body)))
 		burst = append(burst, body...)
-		answers = binary.BigEndian.AppendUint16(append(answers, 0x40, 2), id)
 	}
-	go c.Write(burst)
-	return c, answers
+	began := time.Now()
+	if _, err := c.Write(burst); err != nil {
+		t.Fatal(err)
+	}
+	return time.Since(began)
 }
 
-func TestBurstWaitsForTheLogOfASmallNode(t *testing.T) {
+// A publisher may close its connection at any time. A TCP reset then discards what the node has not read.
+func TestSmallNodeReadsABurstWithoutWaitingForTheLog(t *testing.T) {
 	inprocess.Bubble(t, func(t *testing.T) {
-		c, want := upload(t, smallNode(t), 1100) // more than the limit of the backlog
-		got := make([]byte, len(want))
-		if read, err := io.ReadFull(c, got); err != nil || !bytes.Equal(got, want) {
-			t.Errorf("got %d bytes of acknowledgements, want %d in order: %v", read, len(want), err)
-		}
-	})
-}
-
-func TestTakeoverReadsTheRestOfABurstThatWaitsForTheLog(t *testing.T) {
-	inprocess.Bubble(t, func(t *testing.T) {
-		const count = 600
-		n := smallNode(t)
+		n := smallNode(t, new(atomic.Int64))
 		var delivered atomic.Int64
 		if _, err := n.Subscribe("t", broker.SubscribeOptions{}, func(*broker.Message) { delivered.Add(1) }); err != nil {
 			t.Fatal(err)
 		}
-		old, _ := upload(t, n, count)
-		if _, err := io.ReadFull(old, make([]byte, 8)); err != nil { // the CONNACK and a PUBACK
-			t.Fatal(err)
+		if took := upload(t, n); took >= logLag { // on the clock of the bubble
+			t.Errorf("the node took %v to read the burst", took)
 		}
-		go io.Copy(io.Discard, old)
-		fresh, _ := upload(t, n, 0)
-		go io.Copy(io.Discard, fresh)
-		time.Sleep(time.Minute) // on the clock of the bubble
-		if delivered.Load() != count {
-			t.Errorf("%d of %d messages have arrived", delivered.Load(), count)
-		}
-	})
-}
-
-// A publisher that expects no answer may close its connection at any time, and then loses what the node has not read.
-func TestSmallNodeReadsAQoS0BurstAtOnce(t *testing.T) {
-	inprocess.Bubble(t, func(t *testing.T) {
-		c, connack := upload(t, smallNode(t), 0)
-		if _, err := io.ReadFull(c, connack); err != nil {
-			t.Fatal(err)
-		}
-		body := append([]byte("\x00\x01t"), make([]byte, 30_000)...)
-		retained := append(binary.AppendUvarint([]byte{0x31}, uint64(len(body))), body...)
-		began := time.Now()
-		if _, err := c.Write(bytes.Repeat(retained, 600)); err != nil {
-			t.Fatal(err)
-		}
-		if took := time.Since(began); took >= logLag { // on the clock of the bubble
-			t.Errorf("the node took %v to read the burst, so it waited for the log", took)
+		time.Sleep(time.Minute)
+		if delivered.Load() != uploadCount {
+			t.Errorf("%d of %d messages have arrived", delivered.Load(), uploadCount)
 		}
 	})
 }
@@ -198,10 +171,8 @@ func TestSmallNodeReadsAQoS0BurstAtOnce(t *testing.T) {
 func TestBacklogDoesNotMakeANodeBusy(t *testing.T) {
 	inprocess.Bubble(t, func(t *testing.T) {
 		var memory atomic.Int64
-		n := smallNodeUsing(t, &memory)
-		c, _ := upload(t, n, 1100)
-		go io.Copy(io.Discard, c)
-		time.Sleep(time.Second) // on the clock of the bubble
+		n := smallNode(t, &memory)
+		upload(t, n)
 		memory.Store(smallBudget / 100 * 77)
 		time.Sleep(time.Second)
 		if got := n.Stats().Load; got != broker.Normal {

@@ -119,7 +119,6 @@ func (c *conn) pauseIfCongested(w *worker) error {
 	case queued/4 >= w.opts.MaxOutboundBytes && !c.evicted():
 	case c.calls != nil && len(c.calls.pending) >= maxStoreCalls:
 	case c.s.in != nil && c.s.in.Waiting() >= maxPendingAcks: // 3.x has no Receive Maximum
-	case w.counts.messages > 0 && c.outrunsLog():
 	case c.outrunsStore(w):
 		return c.pauseAfterPacket(forMemory)
 	default:
@@ -136,9 +135,6 @@ func (c *conn) congestionOver(w *worker) bool {
 		return false
 	}
 	if c.calls != nil && len(c.calls.pending) >= maxStoreCalls/2 {
-		return false
-	}
-	if c.outrunsLog() { // checked again when a message is committed
 		return false
 	}
 	return c.s.in == nil || c.s.in.Waiting() < maxPendingAcks/2

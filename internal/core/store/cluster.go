@@ -138,8 +138,6 @@ type ClusterSession interface {
 	Session
 	// Flush completes when the calls before it have taken effect.
 	Flush(c Completer, tok uint64) (done bool)
-	// Behind reports whether so many of the client's messages are unwritten that it should pause.
-	Behind() bool
 	// Decline passes a message of a shared subscription to another member, because this client may not read it. d must
 	// come from Next.
 	Decline(d Delivery)

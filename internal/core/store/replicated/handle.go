@@ -241,5 +241,4 @@ func (h *handle) Abandon() {
 	}
 }
 
-func (h *handle) Behind() bool { return h.e.writer.mustPause(h.epoch) }
 func (h *handle) CutOff() bool { return h.cutOff.Load() }

@@ -7,7 +7,7 @@ package replicated
 //  2. broadcastLane holds back broadcasts while the state has many.
 //  3. mainLane holds back messages while the log is the bottleneck, and messages with many subscribers.
 //
-// A record also waits wherever an earlier record of its source does. All methods but mustPause need the writer's lock.
+// A record also waits wherever an earlier record of its source does. All methods need the writer's lock.
 
 const (
 	// heavyWork is the estimated work from which a record has to wait for its turn. The unit is one message for one
@@ -20,8 +20,6 @@ const (
 	maxReleasedParts = blockWork/partWork + 1
 	// maxWaiting is how many bytes may wait for the log before messages are refused.
 	maxWaiting = 256 << 20
-	// nodeMemory is the budget that a busy node needs to accept new clients, if no message waits.
-	nodeMemory = 40 << 20
 
 	// The window limits the bytes of messages in flight. Raft's heartbeats wait behind them, so a large window on a
 	// slow link causes elections. A small window would waste the time of slow disks and distant nodes.
@@ -52,18 +50,6 @@ func (w *writer) refuses(r *record) bool {
 	own := len(r.msg.Bytes()) + w.backlogOf(r.source())
 	reserve := limit + limit/4 - waiting
 	return r.source() == 0 || int64(own) > reserve/2
-}
-
-// mustPause reports whether a source should stop sending. With a small budget, a full backlog would leave no memory
-// for new clients. The pause begins as late as possible, because a client that resets its connection loses unread data.
-func (w *writer) mustPause(source uint64) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	const inputPerSource = 128 << 10 // one more read, and the buffer for an incomplete packet
-	affordable := max(w.memory-nodeMemory, 1).Share(maxWaiting)
-	smallBudget := w.memory > 0 && affordable < maxWaiting
-	needed := w.backlog() + int64(len(w.mainLane.sources))*inputPerSource
-	return smallBudget && needed > affordable && w.backlogOf(source) > quantum
 }
 
 // work estimates the cost of applying r. The unit is one message for one session.

@@ -184,23 +184,6 @@ func TestTheHeaviestSourceIsRefusedFirst(t *testing.T) {
 	}
 }
 
-func TestOnlyHeavySourcesPauseOnASmallNode(t *testing.T) {
-	const gateway, meter = 1, 2
-	w := newTestWriter()
-	w.memory = 64 << 20
-	for !w.mustPause(gateway) {
-		w.upload(t, 1, 1, 30_000)
-	}
-	// A node needs half of this budget for itself, and refuses new clients at three quarters.
-	if limit := int64(w.memory) / 5; w.backlog() > limit {
-		t.Errorf("%d bytes wait, with a limit of %d", w.backlog(), limit)
-	}
-	if err := w.publish(meter, 100); err != nil || w.mustPause(meter) {
-		t.Errorf("a light source has to pause, or is refused: %v", err)
-	}
-	w.upload(t, 300, 1, 60_000) // many sources that have not paused yet
-}
-
 func TestBlocksAreSmallOnlyWhileTheLinkIsCongested(t *testing.T) {
 	w := newTestWriter()
 	w.upload(t, 10, 200, 10_000)
