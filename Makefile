@@ -119,7 +119,7 @@ test-386: ## the tests of numbers that overflow on 32 bits, as 32-bit programs; 
 
 # The version sorts after the one that test/machine/files.sh gives to the last release.
 test-machine: ## the package and the image in a Debian guest, with power cuts; needs root on x86 (MACHINE=Upgrade for one test)
-	tools/apt-install.sh qemu-system-x86 qemu-utils user-mode-linux iproute2 mmdebstrap debian-archive-keyring e2fsprogs buildah ca-certificates
+	tools/apt-install.sh qemu-system-x86 qemu-utils user-mode-linux gcc libc6-dev iproute2 mmdebstrap debian-archive-keyring e2fsprogs buildah ca-certificates
 	DEB_COMPRESSION=none $(MAKE) --no-print-directory release PLATFORMS=linux/amd64 VERSION=v0.0.2
 	CGO_ENABLED=0 $(SHARED_ENV) test/machine/files.sh
 	$(STATIC_GO) test -tags machine -count=1 -timeout 4h -v -run '$(MACHINE)' ./test/machine $(MACHINE_FLAGS)

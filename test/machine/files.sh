@@ -1,6 +1,7 @@
 #!/bin/sh
-# files.sh prepares bin/machine: a link to the guest, and the disk that the guest mounts on /test. The disk has the
-# scenarios, the package, the image and the Compose file of bin/release, and the package of the last release.
+# files.sh prepares bin/machine: a link to the guest, a library for User-mode Linux, and the disk that the guest mounts
+# on /test. The disk has the scenarios, the package, the image and the Compose file of bin/release, and the package of
+# the last release.
 set -eu
 cd "$(dirname "$0")/../.."
 released=68741329
@@ -28,6 +29,8 @@ bin/myelin cluster secret "$files/cluster.secret"
 GOARCH=amd64 go build -tags machine -o "$files" ./test/machine/devices ./test/machine/crowd
 rm -f bin/machine/files
 mke2fs -q -t ext4 -d "$files" bin/machine/files 400M >/dev/null
+
+cc -O2 -Wall -shared -fPIC -o bin/machine/xstate.so test/machine/testdata/xstate.c -ldl
 
 guest=$(test/machine/guest.sh)
 ln -sfn "$guest" bin/machine/guest

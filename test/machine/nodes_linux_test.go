@@ -82,7 +82,8 @@ func (n *node) kernel(ctx context.Context) *exec.Cmd {
 	// User-mode Linux executes the guest's memory from /dev/shm, which Docker and hardened hosts mount with noexec.
 	const withOwnShm = `mount -t tmpfs tmpfs /dev/shm && exec "$@"`
 	kernel := exec.CommandContext(ctx, "unshare", "--mount", "sh", "-c", withOwnShm, "sh",
-		"taskset", "-c", core, "linux.uml", "mem=1G", "quiet", "con=null", "con0=null,fd:1",
+		"taskset", "-c", core, "env", "LD_PRELOAD=../../bin/machine/xstate.so",
+		"linux.uml", "mem=1G", "quiet", "con=null", "con0=null,fd:1",
 		"uml_dir="+n.dir, "ubd0="+filepath.Join(n.dir, "disk")+","+base, "ubd1r="+files, "root=/dev/ubda", "rw",
 		fmt.Sprintf("vec0:transport=tap,gro=1,ifname=tap%[1]d,mac=52:54:00:00:07:%02[1]d", n.number),
 		fmt.Sprint("NODE=", n.number), "HOME=/root", "TERM=dumb", "PATH=/usr/sbin:/usr/bin",
