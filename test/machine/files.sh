@@ -4,7 +4,7 @@
 # the last release.
 set -eu
 cd "$(dirname "$0")/../.."
-released=68741329
+released=4f0ab76b
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT

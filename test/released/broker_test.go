@@ -417,6 +417,7 @@ func TestBrokerAPI(*testing.T) {
 		var _ uint16 = x.MaxKeepAlive
 		var _ uint16 = x.ReceiveMaximum
 		var _ uint16 = x.MaxInflight
+		var _ uint16 = x.DefaultInflight
 		var _ int = x.MaxInflightBytes
 		var _ int = x.TopicAliasMaximum
 		var _ int = x.TopicAliasOutbound

@@ -91,6 +91,7 @@ func TestPacketAPI(*testing.T) {
 		var _ bool = x.HasPassword
 		var _ uint32 = x.SessionExpiry
 		var _ uint16 = x.ReceiveMax
+		var _ bool = x.ExplicitReceiveMax
 		var _ uint32 = x.MaxPacket
 		var _ uint16 = x.AliasMax
 		var _ bool = x.RequestResponseInfo
