@@ -13,16 +13,19 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/poster"
 )
 
-// endpoint sends requests to one URL of a service: a limited number at a time, in the order of their arrival.
+// endpoint sends requests to one URL of a service: a limited number at a time, in the order that places sets.
 type endpoint struct {
 	url     string
 	name    string        // for messages: without the credentials and the query of the URL
 	timeout time.Duration // for the wait, and again for the request
 	web     *httpRequests
 	log     *slog.Logger
-	places  chan struct{}    // holds an element for each running request
+	places  places
 	isAway  func(error) bool // whether an error counts for the breaker
 	breaker breaker
+
+	// isForLogins means that the clients wait for a CONNACK, and give up after a while.
+	isForLogins bool
 }
 
 const maxDecision = 256 << 10 // bytes
@@ -35,7 +38,7 @@ var (
 func (auth *Authenticator) newEndpoint(to string, o ServiceOptions, isAway func(error) bool) *endpoint {
 	e := &endpoint{
 		url: to, name: "the service", timeout: o.Timeout, web: auth.web, log: auth.log,
-		places: make(chan struct{}, o.Requests), isAway: isAway,
+		places: places{free: o.Requests}, isAway: isAway,
 	}
 	if u, err := url.Parse(to); err == nil {
 		shown := u.Scheme + "://" + u.Host + u.EscapedPath()
@@ -56,12 +59,15 @@ func (e *endpoint) post(header map[string]string, body []byte, isUrgent bool, do
 func (e *endpoint) send(header map[string]string, body []byte, isUrgent bool) ([]byte, error) {
 	waiting, cancel := context.WithTimeout(e.web.ctx, e.timeout)
 	defer cancel()
-	select {
-	case e.places <- struct{}{}:
-		defer func() { <-e.places }()
-	case <-waiting.Done():
-		return nil, e.whyNotSent()
+	hasPlace := e.places.acquire(waiting)
+	if !hasPlace {
+		err := e.whyNotSent()
+		if e.isForLogins && errors.Is(err, errBusy) {
+			e.places.preferNewest()
+		}
+		return nil, err
 	}
+	defer e.places.release()
 	if !isUrgent {
 		hasTurn := e.breaker.awaitTurn(waiting)
 		if !hasTurn {

@@ -189,6 +189,7 @@ func (p *Prepared) service(old *methodSet) (method, error) {
 		return nil, err
 	}
 	m := &service{o: o, auth: auth, cache: newCache[answer](), logins: auth.newEndpoint(o.URL, o, isDown)}
+	m.logins.isForLogins = true
 	if o.TopicURL != "" {
 		m.topics = auth.newEndpoint(o.TopicURL, o, isOutage)
 	}
