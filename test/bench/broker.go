@@ -52,6 +52,9 @@ const myelin, mosquitto = "Myelin", "Mosquitto"
 
 // runs reports whether the broker takes part in a load.
 func (b Broker) runs(l Load) bool {
+	if l.Storm {
+		return b.Role == Product || b.Role == Rival
+	}
 	if l.Loops > 0 {
 		return b.Role == Product || b.Role == Earlier || b.Name == flashMQ || b.Name == mosquitto
 	}
@@ -64,7 +67,7 @@ func (b Broker) runs(l Load) bool {
 
 // noDelays returns the values of Setup.NoDelay with which the broker runs a load.
 func (b Broker) noDelays(l Load) []bool {
-	if b.Tunable && !l.holds() {
+	if b.Tunable && !l.holds() && !l.Storm {
 		return []bool{false, true}
 	}
 	return []bool{false}
@@ -205,7 +208,8 @@ func NATS(path string) Broker {
 				"mqtt {", fmt.Sprintf("listen: %q", s.Addr),
 			}
 			if s.TLS != nil {
-				lines = append(lines, fmt.Sprintf("tls {cert_file: %q, key_file: %q}", s.TLS.Cert, s.TLS.Key))
+				// By default, a handshake may take only two seconds.
+				lines = append(lines, fmt.Sprintf("tls {cert_file: %q, key_file: %q, timeout: 10}", s.TLS.Cert, s.TLS.Key))
 			}
 			return s.configured(path, append(lines, "}")...)
 		},

@@ -26,6 +26,7 @@ type options struct {
 	run      *regexp.Regexp // nil: a whole part
 	long     bool
 	users    bool
+	storm    int
 	write    bool
 	brokers  []string
 	seconds  float64
@@ -49,6 +50,7 @@ func parse(args []string, errs io.Writer) (o options, err error) {
 	run := f.String("run", "", "run the loads whose names match this regular `expression`, long ones too")
 	f.BoolVar(&o.long, "long", false, "run the long measurements instead of the main ones")
 	f.BoolVar(&o.users, "users", false, "run the measurements with stored users instead, beside Mosquitto")
+	f.IntVar(&o.storm, "storm", 0, "run the reconnect storms instead, with this `number` of devices")
 	f.BoolVar(&o.write, "write", false, "put the results into the documents")
 	brokers := f.String("brokers", "flashmq,earlier,mosquitto,nats,mochi,forwarder", "the peers of Myelin")
 	f.Float64Var(&o.seconds, "seconds", publishedSeconds, "how long each run is measured")
@@ -72,7 +74,10 @@ func parse(args []string, errs io.Writer) (o options, err error) {
 	if o.users {
 		o.brokers = []string{"mosquitto"}
 	}
-	aboutLoads := o.users || o.long || o.list || o.clusters != "" || o.json != "" || *run != ""
+	if o.storm > 0 { // these take no part, so they need not be built
+		o.brokers = slices.DeleteFunc(o.brokers, func(name string) bool { return name == "earlier" || name == "forwarder" })
+	}
+	aboutLoads := o.storm != 0 || o.users || o.long || o.list || o.clusters != "" || o.json != "" || *run != ""
 	switch {
 	case f.NArg() > 0:
 		return o, fmt.Errorf("unexpected argument %q", f.Arg(0))
@@ -82,6 +87,8 @@ func parse(args []string, errs io.Writer) (o options, err error) {
 		return o, fmt.Errorf("-write needs rounds of at least %d seconds", publishedSeconds)
 	case o.users && o.long:
 		return o, errors.New("choose either -users or -long")
+	case o.storm < 0 || (o.storm > 0 && (o.users || o.long || o.clusters != "")):
+		return o, errors.New("-storm takes a positive number, and does not work with -users, -long or -clusters")
 	case o.devices != 0 && (o.devices < minDevices || o.devices > maxDevices):
 		return o, fmt.Errorf("-devices has to be between %d and %d", minDevices, maxDevices)
 	case o.devices != 0 && (aboutLoads || o.synced != 0):
@@ -101,11 +108,15 @@ func parse(args []string, errs io.Writer) (o options, err error) {
 
 // loads returns the loads that the flags select.
 func (o options) loads() []Load {
-	return slices.DeleteFunc(Loads(), func(l Load) bool {
+	all := Loads()
+	if o.storm > 0 {
+		all = stormLoads(o.storm)
+	}
+	return slices.DeleteFunc(all, func(l Load) bool {
 		if o.run != nil {
 			return !o.run.MatchString(l.Name)
 		}
-		return l.Long != o.long || l.aboutUsers() != o.users
+		return l.Long != o.long || l.aboutUsers() != o.users || l.Storm != (o.storm > 0)
 	})
 }
 

@@ -25,6 +25,7 @@ func TestBadFlags(t *testing.T) {
 		{"-clusters 2 -myelin /bin/true", "takes 1, 3 to 9"},
 		{"-devices 2", "-devices has to be"},
 		{"-devices 600 -long", "-devices works only with"},
+		{"-storm 10 -long", "-storm takes"},
 		{"-synced -1", "-synced takes"},
 		{"-synced 10 -long", "-synced takes"},
 		{"-synced 10 -rabbitmq=", "-synced needs the path"},

@@ -3,6 +3,7 @@
 //
 // The loads in loops.go give the brokers several event loops and all cores. failover.go measures a cluster with many
 // connected devices, and kills its leader. synced.go compares Myelin with RabbitMQ, which also syncs its messages.
+// storm.go connects many slow devices over TLS at once.
 //
 // Most loads come from package load, like those of `myelin bench`. The others use package client directly. A run fails
 // if a message is lost, duplicated or out of order.

@@ -121,6 +121,12 @@ func trusting(ca []byte) *tls.Config {
 	return &tls.Config{RootCAs: roots, ServerName: "localhost", CurvePreferences: []tls.CurveID{tls.X25519}}
 }
 
+// deviceDialer returns a dialer with the loopback address of device i.
+func deviceDialer(i int) *net.Dialer {
+	address := i / devicesPerAddress
+	return &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 1, byte(address>>8), byte(address))}, KeepAlive: -1}
+}
+
 func deviceTopic(i int, level string) string { return "devices/" + user(i) + "/" + level }
 
 // reading returns the payload of the nth message of device i.
@@ -134,10 +140,8 @@ func (d *devices) connect(ctx context.Context, i int) (*client.Client, error) {
 	if i%2 == 1 {
 		slices.Reverse(servers[1:])
 	}
-	address := i / devicesPerAddress
-	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 1, byte(address>>8), byte(address))}, KeepAlive: -1}
 	c, err := client.New(client.Options{
-		Servers: servers, TLS: d.tls, Dial: dialer.DialContext, Version: packet.V311,
+		Servers: servers, TLS: d.tls, Dial: deviceDialer(i).DialContext, Version: packet.V311,
 		ClientID: user(i), Username: user(i), Password: []byte(password), SessionExpiry: -1,
 		Will:       &packet.Will{Message: packet.Message{Topic: deviceTopic(i, "status"), Payload: []byte("offline"), QoS: 1}},
 		MinBackoff: time.Second, MaxBackoff: 30 * time.Second,

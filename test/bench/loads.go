@@ -19,6 +19,7 @@ type Load struct {
 	Plan    load.Plan // without durations
 	Trial   func(*trial) error
 	TLS     bool
+	RSA     bool // the broker's key is RSA-2048 instead of ECDSA P-256
 	Users   int  // how many have a password
 	Rules   bool // access rules apply to them
 	History bool // Myelin keeps all messages
@@ -41,6 +42,7 @@ type Load struct {
 	Aims    aims     // for some of these figures
 
 	Long  bool // it is not part of the main run
+	Storm bool // it belongs to the reconnect storms, which have a run of their own
 	Alone bool // only Myelin runs it
 	Once  bool // it has one round; only for a load that Myelin runs alone
 }
@@ -85,7 +87,7 @@ func Loads() []Load {
 		withInit(),
 		recorded(),
 		quiet(),
-	}, historyLoads(), loopLoads(), long, userLoads())
+	}, historyLoads(), loopLoads(), long, userLoads(), stormLoads(stormDevices))
 }
 
 // pairs returns the plan of 100 publishers with a subscriber each.

@@ -68,7 +68,11 @@ func launch(ctx context.Context, b Broker, l Load, core int, root string) (_ *pr
 	p.setup.Addr = netip.MustParseAddrPort(addr)
 	if l.TLS {
 		p.setup.CA = pki.New(dir, "ca")
-		p.setup.TLS = p.setup.CA.Server(p.setup.Addr.Addr().String())
+		certify := p.setup.CA.Server
+		if l.RSA {
+			certify = p.setup.CA.RSAServer
+		}
+		p.setup.TLS = certify(p.setup.Addr.Addr().String())
 	}
 	if p.argv, err = b.Command(p.setup); err != nil {
 		return nil, err

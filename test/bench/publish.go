@@ -14,13 +14,16 @@ import (
 // benchmarks is the document with all results.
 const benchmarks = "docs/reference/benchmarks.md"
 
-// Publish puts the results into the documents of the repository at root. The main run, the long one and that with
-// users each have their own sections.
+// Publish puts the results into the documents of the repository at root. The main run, the long one, that with
+// users and the storms each have their own sections.
 func (r *Report) Publish(root string) error {
 	r = r.forDocuments()
 	document := filepath.Join(root, benchmarks)
 	if r.Loads[0].aboutUsers() {
 		return replace(document, "users", r.others()+r.logins()+r.method())
+	}
+	if r.Loads[0].Storm {
+		return replace(document, "storm", r.others()+r.method())
 	}
 	if r.Loads[0].Long {
 		return replace(document, "long", r.others()+r.method())

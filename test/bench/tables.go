@@ -160,10 +160,11 @@ func (r *Report) method() string {
 		}
 	}
 	e := &r.Env
-	sentences := append([]string{
-		e.where(),
-		fmt.Sprintf("Medians of up to %d rounds of %g s.", e.Rounds, e.Seconds), strings.Join(versions, ", ") + ".",
-	}, e.Comments...)
+	rounds := fmt.Sprintf("Medians of up to %d rounds", e.Rounds)
+	if slices.ContainsFunc(r.Loads, func(l Load) bool { return !l.Storm }) { // a storm has no fixed length
+		rounds += fmt.Sprintf(" of %g s", e.Seconds)
+	}
+	sentences := append([]string{e.where(), rounds + ".", strings.Join(versions, ", ") + "."}, e.Comments...)
 	text := strings.Join(sentences, " ") + "\n\n"
 	for _, x := range r.Results {
 		if x.Error != "" {

@@ -5,9 +5,11 @@
 package pki
 
 import (
+	"crypto"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/rsa"
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
@@ -58,8 +60,17 @@ func (a *Authority) SubUntil(name string, end time.Time) *Authority {
 }
 
 // Server makes a certificate for host names and addresses, in files called after the first.
-func (a *Authority) Server(names ...string) *Leaf {
-	return a.Leaf(names[0], func(c *x509.Certificate) {
+func (a *Authority) Server(names ...string) *Leaf { return a.server(key(), names) }
+
+// RSAServer is Server with an RSA-2048 key.
+func (a *Authority) RSAServer(names ...string) *Leaf {
+	k, err := rsa.GenerateKey(rand.Reader, 2048)
+	must(err)
+	return a.server(k, names)
+}
+
+func (a *Authority) server(k crypto.Signer, names []string) *Leaf {
+	return a.leaf(k, names[0], func(c *x509.Certificate) {
 		for _, n := range names {
 			if ip := net.ParseIP(n); ip != nil {
 				c.IPAddresses = append(c.IPAddresses, ip)
@@ -76,7 +87,10 @@ func (a *Authority) Client(cn string) *Leaf { return a.Leaf(cn, func(*x509.Certi
 
 // Leaf creates a certificate for servers and clients. change can modify it before it is signed.
 func (a *Authority) Leaf(cn string, change func(*x509.Certificate)) *Leaf {
-	k := key()
+	return a.leaf(key(), cn, change)
+}
+
+func (a *Authority) leaf(k crypto.Signer, cn string, change func(*x509.Certificate)) *Leaf {
 	t := &x509.Certificate{
 		SerialNumber: big.NewInt(a.next()), Subject: pkix.Name{CommonName: cn},
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour),
