@@ -13,26 +13,29 @@ import (
 type attack struct {
 	name string
 	run  func(ctx context.Context, a *attacker) error
+
+	stalls bool   // see launchStalls
+	limits limits // of its broker
 }
 
 // attacks returns all attacks. Silent ones use more sockets than those that send data.
 func attacks(sockets int) []attack {
 	some := sockets / 5
 	few := max(sockets/200, 4)
-	return []attack{
-		{"silent", func(ctx context.Context, a *attacker) error {
+	return append([]attack{
+		{name: "silent", run: func(ctx context.Context, a *attacker) error {
 			return a.hold(ctx, a.tcp, sockets, func(context.Context, net.Conn) {})
 		}},
-		{"half a CONNECT", func(ctx context.Context, a *attacker) error { // as much as may be sent without a password
-			b := append([]byte{0x10, 0xff, 0xff, 0x03}, make([]byte, 60<<10)...)
+		{name: "half a CONNECT", run: func(ctx context.Context, a *attacker) error {
+			b := append([]byte{0x10, 0xff, 0xff, 0x03}, make([]byte, 60<<10)...) // as much as may be sent without a password
 			copy(b[4:], "\x00\x04MQTT\x05\x02")
 			return a.hold(ctx, a.tcp, some, func(_ context.Context, c net.Conn) { _, _ = c.Write(b) })
 		}},
-		{"slow CONNECT", func(ctx context.Context, a *attacker) error {
+		{name: "slow CONNECT", run: func(ctx context.Context, a *attacker) error {
 			b := a.connect("slow", password, 0)
 			return a.hold(ctx, a.tcp, some, func(ctx context.Context, c net.Conn) { drip(ctx, c, b[:len(b)-1]) })
 		}},
-		{"half a TLS handshake", func(ctx context.Context, a *attacker) error {
+		{name: "half a TLS handshake", run: func(ctx context.Context, a *attacker) error {
 			hello, err := clientHello()
 			if err != nil {
 				return err
@@ -41,18 +44,18 @@ func attacks(sockets int) []attack {
 				_, _ = c.Write(hello[:len(hello)/(1+rand.IntN(2))]) // a complete one costs the broker a signature
 			})
 		}},
-		{"half an upgrade", func(ctx context.Context, a *attacker) error {
+		{name: "half an upgrade", run: func(ctx context.Context, a *attacker) error {
 			return a.hold(ctx, a.ws, some, func(ctx context.Context, c net.Conn) {
 				drip(ctx, c, []byte("GET /mqtt HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nCookie: "))
 			})
 		}},
-		{"connect and go", func(ctx context.Context, a *attacker) error {
+		{name: "connect and go", run: func(ctx context.Context, a *attacker) error {
 			return a.repeat(ctx, a.tcp, few, func(context.Context, net.Conn) {})
 		}},
-		{"wrong password", func(ctx context.Context, a *attacker) error {
+		{name: "wrong password", run: func(ctx context.Context, a *attacker) error {
 			return a.hold(ctx, a.tcp, few, func(_ context.Context, c net.Conn) { _, _ = c.Write(a.connect("", "wrong", 0)) })
 		}},
-		{"malformed", func(ctx context.Context, a *attacker) error {
+		{name: "malformed", run: func(ctx context.Context, a *attacker) error {
 			return a.repeat(ctx, a.tcp, few, func(_ context.Context, c net.Conn) {
 				if rand.IntN(2) == 0 && a.enter(c, "", 0) != nil {
 					return
@@ -66,7 +69,7 @@ func attacks(sockets int) []attack {
 				drain(c, time.Second/10)
 			})
 		}},
-		{"oversized", func(ctx context.Context, a *attacker) error {
+		{name: "oversized", run: func(ctx context.Context, a *attacker) error {
 			piece := make([]byte, 64<<10)
 			return a.repeat(ctx, a.tcp, few, func(ctx context.Context, c net.Conn) {
 				kind := byte(0x10)
@@ -79,21 +82,22 @@ func attacks(sockets int) []attack {
 				}
 			})
 		}},
-		{"gone without a word", func(ctx context.Context, a *attacker) error {
+		{name: "gone without a word", run: func(ctx context.Context, a *attacker) error {
 			// A lost network leaves connections that have been accepted, and are silent.
 			return a.hold(ctx, a.tcp, some, func(_ context.Context, c net.Conn) { _ = a.enter(c, "", 1) })
 		}},
-		{"two of one name", func(ctx context.Context, a *attacker) error {
+		{name: "two of one name", run: func(ctx context.Context, a *attacker) error {
 			return a.hold(ctx, a.tcp, 2, func(_ context.Context, c net.Conn) { _ = a.enter(c, "twin", 0) })
 		}},
-		{"flood", func(ctx context.Context, a *attacker) error {
+		{name: "flood", run: func(ctx context.Context, a *attacker) error {
 			return a.repeat(ctx, a.tcp, 2, func(ctx context.Context, c net.Conn) {
 				if a.enter(c, "", 0) == nil {
 					publish(ctx, c, 256, 0)
 				}
 			})
 		}},
-		{"deaf", func(ctx context.Context, a *attacker) error { // subscribers that read nothing, and a publisher that floods them
+		{name: "deaf", run: func(ctx context.Context, a *attacker) error {
+			// Subscribers read nothing, and a publisher floods them.
 			ctx, cancel := context.WithCancel(ctx)
 			defer cancel()
 			go func() {
@@ -112,7 +116,7 @@ func attacks(sockets int) []attack {
 				<-ctx.Done()
 			})
 		}},
-	}
+	}, stalledAttacks()...)
 }
 
 // publish sends messages of QoS 0 as fast as the connection takes them, or one in each pause.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -53,7 +54,7 @@ func gather(ctx context.Context, p *program, n int) (*crowd, error) {
 	ctx, stop := context.WithCancel(ctx)
 	w := &crowd{p: p, stop: stop, faults: map[string]int{}}
 	for range n {
-		c, err := w.join(ctx)
+		c, err := w.join(ctx, "tcp://"+p.tcp, patience)
 		if err != nil {
 			w.leave()
 			return nil, err
@@ -75,13 +76,25 @@ func gather(ctx context.Context, p *program, n int) (*crowd, error) {
 	return w, nil
 }
 
-func (w *crowd) join(ctx context.Context) (*client.Client, error) {
-	return client.Dial(ctx, "tcp://"+w.p.tcp, client.Options{
+// join connects a client, with a timeout for each attempt. Only the client of a small broker has more than one.
+func (w *crowd) join(ctx context.Context, url string, timeout time.Duration) (*client.Client, error) {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	o := client.Options{
 		Username:       "crowd",
 		Password:       []byte(password),
 		NoReconnect:    true,
-		ConnectTimeout: patience,
-	})
+		ConnectTimeout: timeout,
+	}
+	if strings.HasPrefix(url, "tls:") {
+		o.TLS = w.p.tlsConfig
+	}
+	for {
+		c, err := client.Dial(ctx, url, o)
+		if err == nil || !w.p.limits.small() || sleep(ctx, time.Second) != nil {
+			return c, err
+		}
+	}
 }
 
 func (w *crowd) leave() {
@@ -144,23 +157,28 @@ func (w *crowd) connectNewcomers(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		start := time.Now()
-		c, err := w.join(ctx)
-		if err == nil {
-			_, err = c.Publish(ctx, &client.Message{Topic: "crowd/new", QoS: packet.QoS(1)})
-			err = errors.Join(err, c.Disconnect(ctx))
-		}
-		if ctx.Err() != nil {
-			return
-		}
-		if err != nil {
-			w.fault("somebody new: %v", err)
-			continue
-		}
-		w.mu.Lock()
-		w.joins = append(w.joins, time.Since(start))
-		w.mu.Unlock()
+		w.visit(ctx, "tcp://"+w.p.tcp, patience)
 	}
+}
+
+// visit connects a new client, which publishes a message and leaves.
+func (w *crowd) visit(ctx context.Context, url string, timeout time.Duration) {
+	start := time.Now()
+	c, err := w.join(ctx, url, timeout)
+	if err == nil {
+		_, err = c.Publish(ctx, &client.Message{Topic: "crowd/new", QoS: packet.QoS(1)})
+		err = errors.Join(err, c.Disconnect(ctx))
+	}
+	if ctx.Err() != nil {
+		return
+	}
+	if err != nil {
+		w.fault("somebody new: %v", err)
+		return
+	}
+	w.mu.Lock()
+	w.joins = append(w.joins, time.Since(start))
+	w.mu.Unlock()
 }
 
 // sample returns the measurements since the last call.

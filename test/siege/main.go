@@ -6,10 +6,11 @@
 // attack. With -strict the median latency may at most double. Attackers and broker share this machine, so use -strict
 // only if it is otherwise idle.
 //
-// Everything stays on loopback, and is bounded in time and numbers. The attackers come from an address of their own.
+// Everything stays on loopback, and is bounded in time and numbers. The attackers come from addresses of their own.
 //
 // Start reading at siege.go (the sequence) and attacks.go. tools.go has the attackers' helpers, crowd.go the
-// well-behaved clients, program.go the broker and its resource usage, and report.go the table.
+// well-behaved clients, program.go the broker and its resource usage, and report.go the table. stalled.go has the
+// stalled TLS handshakes, and the limits of the small brokers that they also attack.
 package main
 
 import (
@@ -55,7 +56,7 @@ type options struct {
 func parse(args []string, errs io.Writer) (o options, err error) {
 	f := flag.NewFlagSet("siege", flag.ContinueOnError)
 	f.SetOutput(errs)
-	short := f.Bool("short", false, "a second for each attack, and a tenth of the sockets")
+	short := f.Bool("short", false, "a second for each attack except the stalled handshakes, and a tenth of the sockets")
 	only := f.String("run", "", "only the attacks whose names match this `expression`")
 	f.IntVar(&o.clients, "clients", 100, "clients that must notice nothing")
 	f.IntVar(&o.sockets, "sockets", 10_000, "silent sockets; other attacks have a part of that")
@@ -94,6 +95,31 @@ func run(ctx context.Context, args []string, out, errs io.Writer) error {
 	if o.as != "" {
 		return attackerMain(ctx, o)
 	}
+	var brokers []limits
+	chosen := map[limits][]attack{}
+	for _, a := range attacks(o.sockets) {
+		if !o.only.MatchString(a.name) {
+			continue
+		}
+		if chosen[a.limits] == nil {
+			brokers = append(brokers, a.limits)
+		}
+		chosen[a.limits] = append(chosen[a.limits], a)
+	}
+	if len(brokers) == 0 {
+		return errors.New("no attack has such a name")
+	}
+	for _, l := range brokers {
+		err = errors.Join(err, besiege(ctx, o, l, chosen[l], out))
+		if ctx.Err() != nil {
+			break
+		}
+	}
+	return err
+}
+
+// besiege starts a broker with limits, and runs attacks on it.
+func besiege(ctx context.Context, o options, l limits, chosen []attack, out io.Writer) error {
 	if err := os.MkdirAll(o.dir, 0o755); err != nil {
 		return err
 	}
@@ -104,12 +130,12 @@ func run(ctx context.Context, args []string, out, errs io.Writer) error {
 	if dir, err = filepath.Abs(dir); err != nil {
 		return err
 	}
-	p, err := startProgram(o, dir)
+	p, err := startProgram(o, l, dir)
 	if err != nil {
 		return fmt.Errorf("%w; its files are in %s", err, dir)
 	}
 	s := &siege{o: o, p: p}
-	err = s.run(ctx, out)
+	err = s.run(ctx, chosen, out)
 	if e := p.stop(); err == nil {
 		err = e
 	}

@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"bytes"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -25,7 +26,10 @@ const password = "let me in"
 
 // program is the broker under attack.
 type program struct {
+	path         string
 	argv         []string
+	limits       limits
+	tlsConfig    *tls.Config // of its clients
 	dir          string
 	tcp, tls, ws string // host:port
 	started      time.Time
@@ -36,9 +40,11 @@ type program struct {
 
 // startProgram starts the broker with its defaults and the settings of a public server: passwords, and a limit on
 // unauthenticated connections for each address.
-func startProgram(o options, dir string) (*program, error) {
-	p := &program{dir: dir, started: time.Now(), done: make(chan error, 1)}
-	pki.New(dir, "ca").Server("localhost", "127.0.0.1")
+func startProgram(o options, l limits, dir string) (*program, error) {
+	p := &program{limits: l, dir: dir, started: time.Now(), done: make(chan error, 1)}
+	ca := pki.New(dir, "ca")
+	ca.Server("localhost", "127.0.0.1")
+	p.tlsConfig = &tls.Config{RootCAs: pki.Pool(ca)}
 	for _, addr := range []*string{&p.tcp, &p.tls, &p.ws} {
 		var err error
 		if *addr, err = port.Free(); err != nil {
@@ -63,7 +69,9 @@ log: {format: json}
 	if err := os.WriteFile(filepath.Join(dir, "myelin.yaml"), []byte(conf), 0o600); err != nil {
 		return nil, err
 	}
+	p.path = path
 	p.argv = append([]string{path, "serve", "--config", filepath.Join(dir, "myelin.yaml")}, strings.Fields(o.flags)...)
+	p.argv = l.apply(p.argv)
 	return p, p.start()
 }
 
@@ -115,7 +123,7 @@ func (p *program) stop() error {
 }
 
 func (p *program) version() string {
-	out, _ := exec.Command(p.argv[0], "version").Output()
+	out, _ := exec.Command(p.path, "version").Output()
 	line, _, _ := bytes.Cut(out, []byte("\n"))
 	return string(line)
 }
@@ -133,10 +141,11 @@ func (p *program) logTail() string {
 
 // usage is the broker's peak memory, peak descriptors and total processor time in one period.
 type usage struct {
-	memory int64 // resident bytes
-	files  int
-	cpu    time.Duration
-	length time.Duration
+	memory    int64 // resident bytes
+	anonymous int64 // the same without the pages of files, which the system can reclaim
+	files     int
+	cpu       time.Duration
+	length    time.Duration
 }
 
 // watch samples the broker's resource usage until the returned function is called.
@@ -150,7 +159,9 @@ func (p *program) watch() (stop func() usage) {
 		tick := time.NewTicker(50 * time.Millisecond)
 		defer tick.Stop()
 		for {
-			u.memory = max(u.memory, residentMemory(p.cmd.Process.Pid))
+			memory, anonymous := residentMemory(p.cmd.Process.Pid)
+			u.memory = max(u.memory, memory)
+			u.anonymous = max(u.anonymous, anonymous)
 			u.files = max(u.files, openFiles(p.cmd.Process.Pid))
 			select {
 			case <-end:

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// siege is one run.
+// siege is the part of a run that attacks one broker.
 type siege struct {
 	o options
 	p *program
@@ -29,26 +29,21 @@ type outcome struct {
 }
 
 // run runs the attacks one after the other while the crowd publishes.
-func (s *siege) run(ctx context.Context, out io.Writer) error {
+func (s *siege) run(ctx context.Context, chosen []attack, out io.Writer) error {
 	crowd, err := gather(ctx, s.p, s.o.clients)
 	if err != nil {
 		return fmt.Errorf("the crowd before any attack: %w", err)
 	}
 	defer crowd.leave()
-	fmt.Fprintf(out, "%s: %d clients that talk, %v of calm and %v of attack each\n\n", s.p.version(), s.o.clients, s.o.calm, s.o.attack)
+	fmt.Fprintf(out, "%s: %d clients that talk, %v of calm and at least %v of attack each\n\n",
+		s.p.version(), s.o.clients, s.o.calm, s.o.attack)
 	var all []outcome
-	for _, a := range attacks(s.o.sockets) {
-		if !s.o.only.MatchString(a.name) {
-			continue
-		}
+	for _, a := range chosen {
 		r, err := s.measureAttack(ctx, crowd, a)
 		if err != nil {
 			return fmt.Errorf("%s: %w", a.name, err)
 		}
 		all = append(all, r)
-	}
-	if len(all) == 0 {
-		return errors.New("no attack has such a name")
 	}
 	report(out, all)
 	return s.verdict(all)
@@ -64,7 +59,11 @@ func (s *siege) measureAttack(ctx context.Context, crowd *crowd, a attack) (r ou
 	r.calm = crowd.sample()
 	s.p.refusals() // from before
 	watch := s.p.watch()
-	err = launch(ctx, s.o, s.p, a.name)
+	if a.stalls {
+		err = s.launchStalls(ctx, crowd, a.name)
+	} else {
+		err = launch(ctx, s.o, s.p, a.name)
+	}
 	r.used, r.during = watch(), crowd.sample()
 	if err != nil {
 		return r, fmt.Errorf("attack: %w", err)
@@ -121,6 +120,9 @@ func (s *siege) verdict(all []outcome) error {
 		}
 		if most := int64(s.o.memory) << 20; r.used.memory > most {
 			bad("the broker took %d MiB, more than %d", r.used.memory>>20, s.o.memory)
+		}
+		if most := s.p.limits.memory; most > 0 && r.used.anonymous > int64(most)<<20 {
+			bad("the broker took %d MiB of anonymous memory, more than its limit of %d", r.used.anonymous>>20, most)
 		}
 		if s.o.strict && r.during.median > 2*r.calm.median {
 			bad("the median latency went from %v to %v", r.calm.median, r.during.median)

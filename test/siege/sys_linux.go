@@ -24,13 +24,19 @@ func yield() { _ = syscall.Setpriority(syscall.PRIO_PGRP, 0, 19) }
 // from is the attackers' address: all of 127.0.0.0/8 is this machine.
 func from() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 66)} }
 
-func residentMemory(pid int) int64 {
+// fromMany is the address with the number i, for attackers that have up to 254.
+func fromMany(i int) net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 66, 0, byte(1+i))} }
+
+// residentMemory returns the resident bytes of a process, and those of them that no file backs.
+func residentMemory(pid int) (all, anonymous int64) {
 	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/statm", pid))
-	if f := strings.Fields(string(b)); len(f) > 1 {
+	if f := strings.Fields(string(b)); len(f) > 2 {
 		pages, _ := strconv.ParseInt(f[1], 10, 64)
-		return pages * int64(os.Getpagesize())
+		shared, _ := strconv.ParseInt(f[2], 10, 64)
+		size := int64(os.Getpagesize())
+		return pages * size, (pages - shared) * size
 	}
-	return 0
+	return 0, 0
 }
 
 func openFiles(pid int) int {

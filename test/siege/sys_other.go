@@ -19,8 +19,11 @@ func yield() {}
 // from leaves the attackers' address to the system.
 func from() net.Addr { return nil }
 
+// fromMany does the same.
+func fromMany(int) net.Addr { return nil }
+
 // The broker's resource usage is only available on Linux.
 
-func residentMemory(int) int64        { return 0 }
-func openFiles(int) int               { return 0 }
-func processorTime(int) time.Duration { return 0 }
+func residentMemory(int) (all, anonymous int64) { return 0, 0 }
+func openFiles(int) int                         { return 0 }
+func processorTime(int) time.Duration           { return 0 }

@@ -21,7 +21,12 @@ type attacker struct {
 
 // open connects, and closes the connection when ctx ends.
 func (a *attacker) open(ctx context.Context, addr string) (net.Conn, error) {
-	d := net.Dialer{LocalAddr: from()}
+	return a.openFrom(ctx, from(), addr)
+}
+
+// openFrom is open with another local address.
+func (a *attacker) openFrom(ctx context.Context, local net.Addr, addr string) (net.Conn, error) {
+	d := net.Dialer{LocalAddr: local}
 	c, err := d.DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return nil, err
