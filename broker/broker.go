@@ -165,7 +165,7 @@ func New(o Options) (*Broker, error) {
 		Driver: driver(o.IO), Loops: o.Loops, ConnectTimeout: o.ConnectTimeout, Logger: o.Logger,
 		MaxSockets: b.files.sockets, ScarceFrom: b.files.scarceFrom,
 		MaxConnecting: o.MaxConnecting, MaxConnectingBytes: o.fit(o.MaxConnectingBytes, DefaultMaxConnectingBytes),
-		MaxHandshakes: int(o.fit(int64(o.MaxHandshakes), DefaultMaxHandshakes)), Clock: b.clock,
+		MaxHandshakes: o.handshakeSlots(), Clock: b.clock,
 	})
 	if err != nil {
 		defer closeLog()

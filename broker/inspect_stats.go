@@ -11,7 +11,7 @@ import (
 //	Connects, Refused       uint64 // successful CONNACKs, and connections without one
 //	Takeovers               uint64
 //	// Connecting is the number of connections that have not got their CONNACK yet. Crowded counts the connections that
-//	// were closed early because too many connections had sent nothing.
+//	// were closed early, or failed in their TLS handshake, because too many clients were connecting.
 //	Connecting            int64
 //	Crowded               uint64
 //	Sessions              int    // with or without a connection

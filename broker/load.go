@@ -58,6 +58,9 @@ func (b *Broker) watchLoad(ctx context.Context) {
 func (b *Broker) updateLoad(inUse func() int64) {
 	o := b.options()
 	s := overload.Sample{Lag: b.net.Lag(), Budget: o.MaxMemory, Connects: b.net.ConnectLoad()}
+	if o.MaxHandshakes == 0 { // a large machine has more slots, but no more processor time for them
+		s.Connects.MaxHandshakes = min(s.Connects.MaxHandshakes, DefaultMaxHandshakes)
+	}
 	if b.cluster != nil {
 		s.Backlog = b.cluster.Backlog()
 	}

@@ -17,7 +17,6 @@ func TestOptionTags(t *testing.T) {
 		MaxPartialBytes:    DefaultMaxPartialBytes,
 		MaxConnectSize:     DefaultMaxConnectSize,
 		MaxConnectingBytes: DefaultMaxConnectingBytes,
-		MaxHandshakes:      DefaultMaxHandshakes,
 		ReceiveMaximum:     DefaultReceiveMaximum,
 		MaxInflight:        DefaultMaxInflight,
 		MaxInflightBytes:   DefaultMaxInflightBytes,

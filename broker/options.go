@@ -86,7 +86,8 @@ type Options struct {
 	// that are open when New is called. The descriptors for the store are reserved separately. Default: 32, but at most
 	// an eighth of the limit.
 	ReservedFiles int `reload:"-"`
-	// ConnectTimeout is the time until a new connection must have sent its complete CONNECT.
+	// ConnectTimeout is the time until a new connection must have sent its complete CONNECT. A client has this time
+	// for its part of a TLS handshake, and then again for the CONNECT.
 	ConnectTimeout time.Duration `key:"limits.connect_timeout" default:"10s" range:"10ms..1h" reload:"restart"`
 	// MaxConnecting limits the connections without a CONNACK on all listeners. When half of them are used, silent ones
 	// have only a fifth of ConnectTimeout. At the limit, new ones wait. 0: 10000, but at most a quarter of the file
@@ -95,8 +96,9 @@ type Options struct {
 	// MaxConnectingBytes is the memory for the data of all connections without a CONNACK. A connection that needs more
 	// than is left is closed.
 	MaxConnectingBytes int64 `key:"limits.max_connecting_bytes,bytes" default:"64MiB" range:"64KiB..1024GiB" reload:"restart"`
-	// MaxHandshakes limits the simultaneous TLS handshakes, about 50 KB each. Further handshakes wait.
-	MaxHandshakes int `key:"limits.max_handshakes" default:"1024" range:"1..1048576" reload:"restart"`
+	// MaxHandshakes limits the simultaneous TLS handshakes, about 50 KB each. Further handshakes wait. At most three
+	// quarters of MaxConnecting are used. 0: 1024 with 512 MiB of memory, fewer with less, and up to 4096 with more.
+	MaxHandshakes int `key:"limits.max_handshakes" range:"0..1048576" reload:"restart"`
 	// MaxPacketSize is the largest packet from a client, with its fixed header. MQTT 5 clients learn it, and are
 	// disconnected if they exceed it. A larger message from an older client is acknowledged and dropped, because the
 	// client would send it again forever.
@@ -432,6 +434,15 @@ func (o *Options) fit(limit, byDefault int64) int64 {
 		return o.budget().Share(limit)
 	}
 	return limit
+}
+
+// handshakeSlots returns the effective value of MaxHandshakes.
+func (o *Options) handshakeSlots() int {
+	if o.MaxHandshakes != 0 {
+		return int(o.fit(int64(o.MaxHandshakes), DefaultMaxHandshakes))
+	}
+	grown := o.burstMemory.Grow(DefaultMaxHandshakes, 4*DefaultMaxHandshakes)
+	return int(o.budget().Share(grown))
 }
 
 // retainLimits returns o.Retain with defaults derived from the memory limit. An explicit value is kept even if it

@@ -97,6 +97,19 @@ func TestDefaultBuffersFollowTheLimit(t *testing.T) {
 	}
 }
 
+func TestOnlyTheDefaultOfHandshakesGrows(t *testing.T) {
+	for _, x := range []struct {
+		memory    int64
+		set, want int
+	}{{512 << 20, 0, 1024}, {768 << 20, 0, 2560}, {8 << 30, 0, 4096}, {8 << 30, DefaultMaxHandshakes, 1024}} {
+		o := Options{MaxMemory: x.memory, MaxHandshakes: x.set}
+		o.setDefaults()
+		if got := o.handshakeSlots(); got != x.want {
+			t.Errorf("%d MiB and max_handshakes %d: got %d slots, want %d", x.memory>>20, x.set, got, x.want)
+		}
+	}
+}
+
 func TestRetainedMessagesFollowTheLimit(t *testing.T) {
 	const memory = 3 << 20
 	for name, size := range map[string]int{"large": 4000, "small": 1} {

@@ -21,6 +21,13 @@ func (m Memory) Share(full int64) int64 {
 	return full * max(int64(m), ample/32) / ample
 }
 
+// Grow scales a limit up for a large budget. It returns usual up to the budget at which Share returns the full size,
+// and rises from there to largest at twice that budget.
+func (m Memory) Grow(usual, largest int64) int64 {
+	extra := min(max(m-ample, 0), ample)
+	return usual + (largest-usual)*int64(extra)/ample
+}
+
 // AlwaysStored is the payload size up to which a message can be stored regardless of the budget.
 const AlwaysStored = 1 << 20
 

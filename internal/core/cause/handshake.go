@@ -110,8 +110,8 @@ func handshakeWords(c Cause) (_ Words, ok bool) {
 	case AddressDenied:
 		w.Seen = "the listener does not allow its address"
 	case Crowded:
-		w.Seen = "the broker closed the connection while too many clients were connecting"
-		w.Usually = "many devices return at once"
+		w.Seen = "the broker was overloaded with handshakes, because too many clients were connecting"
+		w.Usually = "many devices reconnect at once, and get in when they retry"
 	case TLSFailed, ConnectionLimit:
 		w.Seen = c.Text
 	default:

@@ -206,7 +206,7 @@ func crowd(c transport.ConnectLoad, wait time.Duration) (percent int64, why stri
 		{int64(100 * c.Connecting / max(c.MaxConnecting, 1)),
 			fmt.Sprintf("%d connections are waiting for their CONNACK", c.Connecting)},
 		{int64(100 * c.Handshakes / max(c.MaxHandshakes, 1)),
-			fmt.Sprintf("%d clients are in their TLS handshake or waiting for it", c.Handshakes)},
+			fmt.Sprintf("overloaded with TLS handshakes: %d clients are in theirs or waiting for it", c.Handshakes)},
 		{int64(100 * wait / crowdedWait),
 			fmt.Sprintf("clients wait %v for their credentials to be checked", wait.Round(time.Millisecond))},
 	} {

@@ -97,6 +97,9 @@ func (c *Conn) checkDeadline(t *Turn) {
 	if c.pause != running {
 		c.extendKeepAlive(t)
 	}
+	if !c.ended && c.hasHello() {
+		c.tls().countFromAnswer()
+	}
 	switch {
 	case c.limit == 0:
 	case c.mustMakeRoom(t):

@@ -1,9 +1,6 @@
 package transport
 
 import (
-	"runtime"
-	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -22,7 +19,7 @@ var ErrCrowded = newError(cause.Crowded, "too many connections that have not aut
 type pendingConns struct {
 	n     atomic.Int64
 	bytes atomic.Int64  // memory for their incomplete messages
-	ended atomic.Uint64 // number of connections that were ended with ErrCrowded
+	ended atomic.Uint64 // number of connections that were ended with ErrCrowded or errHandshakeOverload
 }
 
 // maxConnecting returns the current limit on connections that are not admitted yet. It is MaxConnecting, or less if
@@ -82,17 +79,54 @@ func (c *Conn) setTail(i *buffer) {
 	c.tail = i
 }
 
+// handshakeSlots returns the current limit on running TLS handshakes. They may take seconds each, so they must leave
+// some room for other connections. Otherwise all listeners would stop accepting.
+func (s *Server) handshakeSlots() int {
+	return min(s.o.MaxHandshakes, max(int(s.maxConnecting()*3/4), 1))
+}
+
 // mustMakeRoom reports whether c should be closed to make room for new connections. This is the case if the server is
-// crowded, and has waited longer than makeRoomAfter for the peer to finish connecting.
+// crowded, and has waited longer than makeRoomAfter for the peer to finish connecting. A peer whose TLS handshake was
+// slow gets more time, because the WebSocket upgrade and the first message may need a round trip each.
 func (c *Conn) mustMakeRoom(t *Turn) bool {
-	s := c.l.s
-	if !c.connecting || c.ended || c.pause != running || int32(t.tick-c.seen) <= int32(s.makeRoomAfter) {
+	if !c.connecting || c.ended || c.pause != running {
 		return false
 	}
-	if l := c.tls(); l != nil && l.handshaking() {
-		return !l.hs.inLine && (s.crowded() || s.handshakes.crowded())
+	if c.hasHello() {
+		return c.tls().mustMakeRoom()
 	}
-	return s.crowded()
+	s := c.l.s
+	limit := s.makeRoomAfter
+	if l := c.tls(); l != nil {
+		limit += uint32(l.slack)
+	}
+	return int32(t.tick-c.seen) > int32(limit) && s.crowded()
+}
+
+// hasHello reports whether c has a TLS handshake that is queued or running. The owner calls it.
+func (c *Conn) hasHello() bool {
+	l := c.tls()
+	return l != nil && l.hs != nil && l.hs.ticket != nil
+}
+
+// mustMakeRoom is Conn.mustMakeRoom for a handshake that is queued or running.
+func (l *tlsConn) mustMakeRoom() bool {
+	s := l.c.l.s
+	h := l.hs
+	if h.queued() {
+		return s.waitedTooLong(time.Since(h.ticket.arrived))
+	}
+	took, _ := l.clientTime(h)
+	return !h.isSample && took > s.handshakeLimits.gracePeriod() && s.handshakes.lacksSlots()
+}
+
+// waitedTooLong reports whether to turn away a client that has waited this long for its handshake to start. Either it
+// can no longer finish, or it keeps newer clients in the system's accept queue until they cannot finish either.
+func (s *Server) waitedTooLong(waited time.Duration) bool {
+	if s.handshakeLimits.tooLate(waited) {
+		return true
+	}
+	return waited > s.handshakeLimits.gracePeriod() && s.crowded() && s.handshakes.lacksSlots()
 }
 
 // checkMemory ends c if there is no memory for its incomplete message.
@@ -103,9 +137,13 @@ func (c *Conn) checkMemory(t *Turn) {
 	}
 }
 
-// endCrowded ends c with ErrCrowded, to make room for new connections.
+// endCrowded ends c to make room for new connections.
 func (c *Conn) endCrowded(t *Turn) {
-	if !c.ended {
+	switch {
+	case c.ended:
+	case c.hasHello():
+		c.end(t, errHandshakeOverload)
+	default:
 		c.l.s.waiting.ended.Add(1)
 		c.end(t, ErrCrowded)
 	}
@@ -115,88 +153,15 @@ func (c *Conn) endCrowded(t *Turn) {
 // still connecting and might have to be closed to make room.
 func (c *Conn) nextCheck(tick uint32) uint32 {
 	due := c.due()
-	if soon := tick + c.l.s.makeRoomAfter + 1; c.connecting && !c.ended && int32(soon-due) < 0 {
+	if !c.connecting || c.ended {
+		return due
+	}
+	soon := tick + c.l.s.makeRoomAfter + 1
+	if c.hasHello() { // its limits change with the load
+		soon = tick + 1
+	}
+	if int32(soon-due) < 0 {
 		return soon
 	}
 	return due
-}
-
-// handshakes limits the number of concurrent TLS handshakes. Further ones wait in line.
-type handshakes struct {
-	max       int
-	computing chan struct{} // a semaphore, see awaitCPU
-
-	mu   sync.Mutex
-	n    int
-	line []*tlsConn
-}
-
-// begin reserves a handshake slot for l and returns true. If no slot is free, it queues l and returns false; l's owner
-// then receives doHandshake when it should try again.
-func (k *handshakes) begin(l *tlsConn) bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.n < k.max {
-		k.n++
-		return true
-	}
-	if len(k.line) == cap(k.line) {
-		k.line = slices.DeleteFunc(k.line, (*tlsConn).aborted)
-	}
-	k.line = append(k.line, l)
-	return false
-}
-
-// awaitCPU blocks while too many handshakes compute their first answer. Otherwise all other goroutines would wait
-// behind a thousand signatures at each step, and a cluster would lose its leader. release may be called again.
-func (k *handshakes) awaitCPU() (release func()) {
-	k.computing <- struct{}{}
-	runtime.Gosched() // or the handshakes would pass the processor to each other, ahead of all other goroutines
-	free := sync.OnceFunc(func() { <-k.computing })
-	timer := time.AfterFunc(maxComputeTime, free)
-	return func() {
-		timer.Stop()
-		free()
-	}
-}
-
-// end releases a handshake slot and notifies a waiting connection.
-func (k *handshakes) end() {
-	k.mu.Lock()
-	k.n--
-	k.mu.Unlock()
-	k.next()
-}
-
-// next notifies a waiting connection that a slot is free. The newest connection goes first, because clients that have
-// waited long have probably given up.
-func (k *handshakes) next() {
-	k.mu.Lock()
-	var l *tlsConn
-	for n := len(k.line); k.n < k.max && l == nil && n > 0; n-- {
-		if !k.line[n-1].aborted() {
-			l = k.line[n-1]
-		}
-		k.line[n-1] = nil
-		k.line = k.line[:n-1]
-	}
-	k.mu.Unlock()
-	if l != nil {
-		l.c.post(doHandshake)
-	}
-}
-
-// wanted returns the number of handshakes that are running or in line.
-func (k *handshakes) wanted() int {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.line = slices.DeleteFunc(k.line, (*tlsConn).aborted)
-	return k.n + len(k.line)
-}
-
-// crowded reports whether more than half of the handshake slots are in use.
-func (k *handshakes) crowded() bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return 2*k.n > k.max
 }

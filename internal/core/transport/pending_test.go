@@ -14,7 +14,7 @@ import (
 func (s *Server) handshaking() int {
 	s.handshakes.mu.Lock()
 	defer s.handshakes.mu.Unlock()
-	return s.handshakes.n
+	return s.handshakes.running
 }
 
 // hello returns the first data of a TLS client that sends nothing afterwards.

@@ -28,13 +28,28 @@ var (
 	errLeftAfterUpgrade   = newError(cause.LeftBeforeConnect, "the client left after the WebSocket upgrade")
 )
 
+// errHandshakeOverload ends a connection whose TLS handshake has failed because the server had too many of them.
+var errHandshakeOverload = newError(cause.Crowded, "the broker is overloaded with TLS handshakes")
+
 // explain returns the error for Handler.Refused when c ends with err before Open. The owner calls it.
 func (c *Conn) explain(err error) error {
 	err = c.classify(err)
+	if c.gaveUpWaiting(cause.KindOf(err)) {
+		return errHandshakeOverload
+	}
 	if flaw := c.takeFlaw(); flaw != "" && cause.KindOf(err).MayRefuseCertificate() {
 		return &cause.FlawError{Err: err, Flaw: flaw}
 	}
 	return err
+}
+
+// gaveUpWaiting reports whether the client has left without a reason, after its TLS handshake had to wait.
+func (c *Conn) gaveUpWaiting(kind cause.Kind) bool {
+	if kind != cause.LeftInHandshake && kind != cause.LeftAfterHandshake {
+		return false
+	}
+	l := c.tls()
+	return l.delayed || (c.hasHello() && l.hs.queued())
 }
 
 // classify gives a cause.Kind to the error with which c has ended.
@@ -82,9 +97,9 @@ func (c *Conn) explainLeaving(err error) error {
 func (c *Conn) explainTimeout() error {
 	switch {
 	case !c.inHandshake():
-		return &kindError{cause.NoConnect, ErrTimeout}
-	case c.tls().hs.inLine:
-		return &tlsError{cause.Crowded, fmt.Errorf("%w while waiting for other handshakes", ErrTimeout)}
+		return &kindError{cause.NoConnect, fmt.Errorf("%w: no CONNECT within limits.connect_timeout", ErrTimeout)}
+	case c.tls().hs.queued():
+		return errHandshakeOverload
 	}
 	return &tlsError{cause.SlowHandshake, ErrTimeout}
 }
@@ -108,6 +123,8 @@ func (s *Server) refuse(ln *Listener, addr string, why error) {
 	case why == ErrDenied || why == ErrTooManyOfAddress || why == ErrTooFast:
 		s.refAddr.Add(1)
 	case why == ErrCrowded: // already counted
+	case why == errHandshakeOverload:
+		s.waiting.ended.Add(1)
 	case inHandshake:
 		s.refTLS.Add(1)
 	default:

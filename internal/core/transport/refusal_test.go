@@ -184,7 +184,7 @@ func TestOtherRefusalsHaveAKind(t *testing.T) {
 }
 
 func TestATimeoutInLineIsNotBlamedOnTheClient(t *testing.T) {
-	h := &handshake{inLine: true}
+	h := &handshake{ticket: &ticket{}}
 	h.received.scan(clientHello(""))
 	c := &Conn{x: &extra{tls: &tlsConn{hs: h}}}
 	if got := cause.KindOf(c.explain(ErrTimeout)); got != cause.Crowded {

@@ -24,7 +24,8 @@ type Options struct {
 	Driver string
 	// Loops is the number of loops. Default: GOMAXPROCS.
 	Loops int
-	// ConnectTimeout is the maximum time from accept to Conn.KeepAlive. Default: 10 s.
+	// ConnectTimeout is the maximum time from accept to Conn.KeepAlive. It restarts at the server's first answer in
+	// a TLS handshake, and at the end of the handshake. Default: 10 s.
 	ConnectTimeout time.Duration
 	// MaxSockets is the maximum number of connections of all listeners, from accept to close. Further connections wait
 	// in the system's queue. Default: no limit.
@@ -35,7 +36,7 @@ type Options struct {
 	// SndBuf and RcvBuf are the sizes of the socket buffers in bytes. Default: the system's sizes.
 	SndBuf, RcvBuf int
 	// MaxHandshakes is the maximum number of concurrent TLS handshakes, which take about 50 KB each. Further ones wait.
-	// Default: 1024.
+	// At most three quarters of the pending connections run a handshake. Default: 1024.
 	MaxHandshakes int
 	// MaxConnecting is the maximum number of pending connections, for which Conn.KeepAlive has not been called yet.
 	// Further connections are not accepted until there is room. Above half of this limit, the server waits for each
@@ -88,7 +89,7 @@ type Stats struct {
 	RefusedClosed  uint64 // closed by the peer before Open, but not during a TLS handshake
 	RefusedAddress uint64 // address not allowed, or too many or too frequent connections of an address or listener
 	RefusedTLS     uint64 // failed TLS handshakes
-	Crowded        uint64 // ended with ErrCrowded, before Open or after it
+	Crowded        uint64 // ended with ErrCrowded, before Open or after it, or lost in an overload of TLS handshakes
 	RefusedUpgrade uint64 // invalid WebSocket upgrades, and all other reasons before Open
 	Handshakes     uint64 // successful TLS handshakes
 	AcceptErrors   uint64 // accept failed, usually because no descriptors were left
@@ -96,20 +97,21 @@ type Stats struct {
 
 // Server manages the connections of its listeners for a Handler.
 type Server struct {
-	maxRead       int // maximum size of one read
-	h             Handler
-	o             Options
-	log           *slog.Logger
-	clock         *clock.Clock
-	start         int64       // by clock
-	drv           driver      // runs the loops
-	goroutines    *goroutines // also serves the listeners that the reactor cannot, on the same loops
-	pools         pools
-	trims         []uintptr // offsets of the input buffers in a tls.Conn
-	handshakes    handshakes
-	waiting       pendingConns
-	makeRoomAfter uint32 // ticks until a pending connection may be closed to make room
-	loops         []*loop
+	maxRead         int // maximum size of one read
+	h               Handler
+	o               Options
+	log             *slog.Logger
+	clock           *clock.Clock
+	start           int64       // by clock
+	drv             driver      // runs the loops
+	goroutines      *goroutines // also serves the listeners that the reactor cannot, on the same loops
+	pools           pools
+	trims           []uintptr // offsets of the input buffers in a tls.Conn
+	handshakes      handshakeQueue
+	handshakeLimits *handshakeLimits
+	waiting         pendingConns
+	makeRoomAfter   uint32 // ticks until a pending connection may be closed to make room
+	loops           []*loop
 
 	loopWG sync.WaitGroup // loops
 	connWG sync.WaitGroup // accept loops, connections, writers
@@ -168,8 +170,11 @@ func New(h Handler, o Options) (*Server, error) {
 		h: h, o: o, log: o.Logger, clock: o.Clock, start: o.Clock.Now(), maxRead: bulkSize,
 		listeners: map[*Listener]struct{}{}, trims: inputBuffers(),
 	}
-	s.handshakes.max = o.MaxHandshakes
-	s.handshakes.computing = make(chan struct{}, computingPerCore*runtime.GOMAXPROCS(0))
+	s.handshakes = handshakeQueue{
+		slots: s.handshakeSlots, maxComputing: computingPerCore * runtime.GOMAXPROCS(0),
+		maxOrderlyWait: o.ConnectTimeout * 2 / 5, processorsBusy: goroutinesWait,
+	}
+	s.handshakeLimits = newHandshakeLimits(o.ConnectTimeout)
 	s.makeRoomAfter = ticksIn(o.ConnectTimeout / 5)
 	for i := range o.Loops {
 		l := &loop{s: s, id: i}
@@ -255,7 +260,7 @@ type ConnectLoad struct {
 
 // ConnectLoad returns the current number of connections that are not admitted yet, and the limits.
 func (s *Server) ConnectLoad() ConnectLoad {
-	return ConnectLoad{int(s.waiting.n.Load()), int(s.maxConnecting()), s.handshakes.wanted(), s.o.MaxHandshakes}
+	return ConnectLoad{int(s.waiting.n.Load()), int(s.maxConnecting()), s.handshakes.size(), s.handshakeSlots()}
 }
 
 // Scarce reports whether file descriptors are running out: the most recent connection got a descriptor of ScarceFrom or

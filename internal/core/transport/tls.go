@@ -1,26 +1,13 @@
 package transport
 
 import (
-	"cmp"
 	"crypto/tls"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"sync"
 	"time"
-)
-
-const (
-	maxInbox = 32 << 10 // maximum amount of data waiting for a running handshake
-
-	// See handshakes.awaitCPU. A handshake that takes longer probably waits for a callback, and no longer counts.
-	computingPerCore = 4
-	maxComputeTime   = 100 * time.Millisecond
-
-	alertRecord     = 21 // first byte of a record with an alert
-	handshakeRecord = 22 // first byte of a record of the handshake
 )
 
 // tlsConn is the TLS layer of a connection. It is also the net.Conn of its tls.Conn: Read returns data that the owner
@@ -36,6 +23,10 @@ type tlsConn struct {
 	eof  bool   // the peer has finished sending, but earlier data must still be processed
 	safe bool   // the handshake was successful
 
+	// Used by the owner only, until the connection is admitted.
+	delayed bool   // the handshake has waited for the server so long that the client may give up
+	slack   uint16 // additional ticks before a slow client is closed to make room; see mustMakeRoom
+
 	record uint16 // the most plaintext that the client wants in a record, or 0; set before the handshake
 
 	// Guarded by the mutex of the connection.
@@ -49,24 +40,6 @@ type tlsConn struct {
 	sending []byte     // the part that the writer is sending, which precedes wire
 	hs      *handshake // nil after the owner has handled the end of the handshake
 	flaw    *string    // see NoteFlaw; nil once the client has sent data
-}
-
-// handshake is the state of a running handshake.
-type handshake struct {
-	inbox   []byte
-	changed sync.Cond // signals changes of inbox, eof or err; uses tlsConn.mu
-	eof     bool
-	err     error // aborts the handshake
-	started bool  // used by the owner only, like inLine
-	inLine  bool  // waiting for a handshake slot, see handshakes
-	full    bool  // the owner has stopped reading until there is room in inbox
-	done    bool
-	result  error
-
-	releaseCPU func() // used by the goroutine of the handshake only
-
-	received recordScanner // used by the owner only
-	sent     recordScanner
 }
 
 func newTLS(c *Conn, cfg *tls.Config) *tlsConn {
@@ -125,32 +98,16 @@ func (errAgain) Temporary() bool { return true }
 func (l *tlsConn) Read(p []byte) (int, error) {
 	l.mu.Lock()
 	h := l.hs
-	if h == nil || h.done {
-		l.mu.Unlock()
-		if len(l.in) == 0 {
-			return 0, errAgain{}
-		}
-		n := copy(p, l.in)
-		l.in = l.in[n:]
-		return n, nil
+	inHandshake := h != nil && !h.done
+	l.mu.Unlock()
+	if inHandshake {
+		return l.readHandshake(h, p)
 	}
-	for len(h.inbox) == 0 && !h.eof && h.err == nil {
-		h.releaseCPU()
-		h.changed.Wait()
+	if len(l.in) == 0 {
+		return 0, errAgain{}
 	}
-	defer l.mu.Unlock()
-	switch {
-	case h.err != nil:
-		return 0, h.err
-	case len(h.inbox) == 0:
-		return 0, io.EOF
-	}
-	n := copy(p, h.inbox)
-	h.inbox = append(h.inbox[:0], h.inbox[n:]...)
-	if h.full && len(h.inbox) < maxInbox {
-		h.full = false
-		l.c.post(doHandshake)
-	}
+	n := copy(p, l.in)
+	l.in = l.in[n:]
 	return n, nil
 }
 
@@ -188,7 +145,7 @@ func (c *Conn) tlsReadable(t *Turn) readResult {
 	l := c.x.tls
 	raw := t.rawBuffer()
 	if l.handshaking() {
-		if l.hs.inLine || l.isFull() {
+		if l.isFull() {
 			return stopped
 		}
 		raw = raw[:maxInbox/2]
@@ -211,154 +168,6 @@ func (c *Conn) tlsReadable(t *Turn) readResult {
 		return more
 	}
 	return drained
-}
-
-// handshaking reports whether the handshake is not finished.
-func (l *tlsConn) handshaking() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.hs != nil
-}
-
-// isFull reports whether too much data is waiting for the handshake. If so, the owner is notified when there is room
-// again.
-func (l *tlsConn) isFull() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.hs.full = len(l.hs.inbox) >= maxInbox
-	return l.hs.full
-}
-
-// feedEOF passes the end of the input to a running handshake, and reports whether there is one. Earlier data is still
-// processed, because a client may send the end of its handshake, its messages and the end of the connection at once.
-func (l *tlsConn) feedEOF() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	h := l.hs
-	if h == nil || !h.started {
-		return false
-	}
-	h.eof = true
-	h.changed.Broadcast()
-	return true
-}
-
-// feedHandshake passes new data to the handshake. It starts the handshake when the first record is complete.
-func (l *tlsConn) feedHandshake(t *Turn, b []byte) {
-	l.mu.Lock()
-	h := l.hs
-	h.inbox = append(h.inbox, b...)
-	h.received.scan(b)
-	if h.started {
-		h.changed.Broadcast()
-		l.mu.Unlock()
-		return
-	}
-	whole := recordWhole(h.inbox)
-	l.mu.Unlock()
-	s := l.c.l.s
-	if s.waiting.bytes.Add(int64(len(b))) > s.o.MaxConnectingBytes {
-		l.c.endCrowded(t)
-	} else if hasProxyHeader(h.inbox) {
-		l.c.end(t, errStrayProxy)
-	} else if whole {
-		l.begin(t)
-	}
-}
-
-// recordWhole reports whether b holds enough input to start the handshake: a complete first record, or data for which
-// waiting is pointless because it is not a handshake record or is too long.
-func recordWhole(b []byte) bool {
-	const head = 5
-	if b[0] != handshakeRecord || len(b) >= maxInbox/2 {
-		return true
-	}
-	return len(b) >= head && len(b) >= head+int(binary.BigEndian.Uint16(b[3:]))
-}
-
-// begin starts the handshake, or queues it if too many handshakes are running. The connect timeout restarts when the
-// handshake starts.
-func (l *tlsConn) begin(t *Turn) {
-	s := l.c.l.s
-	h := l.hs
-	if h.inLine = !s.handshakes.begin(l); h.inLine {
-		return
-	}
-	l.c.seen = t.tick
-	s.waiting.bytes.Add(-int64(len(h.inbox)))
-	h.started = true
-	l.record = recordLimit(h.inbox)
-	s.connWG.Go(func() {
-		h.releaseCPU = s.handshakes.awaitCPU()
-		err := l.tc.Handshake()
-		h.releaseCPU()
-		s.handshakes.end()
-		l.mu.Lock()
-		h.done = true
-		h.result = err
-		l.mu.Unlock()
-		l.c.post(doHandshake)
-	})
-}
-
-// handshakeDone handles a notification about the TLS handshake: it has finished, it has room for more input, or a slot
-// has become free for it.
-func (c *Conn) handshakeDone(t *Turn) {
-	l := c.x.tls
-	l.mu.Lock()
-	h := l.hs
-	if h == nil || !h.done {
-		l.mu.Unlock()
-		if h != nil {
-			if h.inLine {
-				l.begin(t)
-			}
-			c.lis.drv.readOn(t, c)
-		}
-		return
-	}
-	l.hs = nil
-	rest := h.inbox
-	eof := h.eof
-	l.mu.Unlock()
-	if h.result != nil {
-		c.eof = eof
-		c.end(t, h.failure(len(l.tc.ConnectionState().PeerCertificates) > 0))
-		return
-	}
-	c.l.s.handshakeDone.Add(1)
-	l.trim()
-	l.eof = eof
-	l.safe = true
-	c.tlsInput(t, rest)
-	if c.writeFailed() && c.endsAtReset() { // the drivers have seen this reset before the pause
-		c.fail(t, errReset)
-	}
-	if !c.ended && c.pause == running && !l.eof {
-		c.lis.drv.readOn(t, c)
-	}
-}
-
-// abort aborts a running handshake. The Server waits for its goroutine.
-func (l *tlsConn) abort(err error) {
-	l.mu.Lock()
-	h := l.hs
-	if h != nil {
-		h.err = cmp.Or(h.err, err)
-		h.changed.Broadcast()
-	}
-	l.mu.Unlock()
-	if s := l.c.l.s; h != nil && !h.started {
-		s.waiting.bytes.Add(-int64(len(h.inbox)))
-		s.handshakes.next() // l may have been offered a free slot, so pass the offer on
-	}
-}
-
-// aborted reports whether the handshake will not be started any more.
-func (l *tlsConn) aborted() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.hs == nil || l.hs.err != nil
 }
 
 // tlsInput decrypts b and passes the plaintext to the Handler, after any data that an earlier pause has left in the

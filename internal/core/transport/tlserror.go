@@ -163,6 +163,8 @@ func (e *tlsError) hint() string {
 	switch e.kind {
 	case cause.NotTLS:
 		return "; switch TLS on in the client, or use a port without TLS"
+	case cause.SlowHandshake:
+		return "; if the device is slow, raise limits.connect_timeout"
 	case cause.UnknownAuthority, cause.CertificateRejected:
 		return "; the client rejects the broker's certificate: check its authority, the host name and its clock"
 	case cause.LeftInHandshake, cause.ClientError:

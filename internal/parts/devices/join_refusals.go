@@ -81,7 +81,7 @@ func (r *roster) addRefusalsAtHosts() {
 var handshakeFailures = []cause.Kind{
 	cause.LeftAfterHandshake, cause.LeftInHandshake, cause.SlowHandshake, cause.NotTLS, cause.NoCommonVersion, cause.NoCommonCipher,
 	cause.UnknownAuthority, cause.CertificateRejected, cause.ClientError, cause.NoClientCertificate, cause.BadClientCertificate,
-	cause.TLSFailed,
+	cause.TLSFailed, cause.Crowded,
 }
 
 // endFailedHandshakes removes the failed TLS handshakes of each host whose only client has logged in since. A handshake

@@ -33,7 +33,8 @@ func (s *Scrape) connections(f *broker.Stats) {
 	for reason, n := range f.RefusedFor {
 		refused.Add(float64(n), reason)
 	}
-	s.Value("connections_crowded_total", float64(f.Crowded), "Silent connections that were closed early because there were too many.")
+	s.Value("connections_crowded_total", float64(f.Crowded),
+		"Silent connections that were closed early, and TLS handshakes that failed, because there were too many.")
 	s.Value("session_takeovers_total", float64(f.Takeovers),
 		"Connections that were replaced by another one with the same client identifier.")
 }
