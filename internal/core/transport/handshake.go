@@ -144,8 +144,9 @@ func (l *tlsConn) begin(t *Turn) {
 	h := l.hs
 	if h.ticket == nil {
 		h.ticket = &ticket{
-			arrived: time.Now().Add(-c.sinceLastData()), // it may have waited in the system's accept queue
-			notify:  func() { c.post(doHandshake) },
+			arrived:   time.Now().Add(-c.sinceLastData()), // it may have waited in the system's accept queue
+			isSuspect: s.stalled.has(c.Peer().Addr()),
+			notify:    func() { c.post(doHandshake) },
 		}
 	}
 	waited := time.Since(h.ticket.arrived)
@@ -182,15 +183,14 @@ func (l *tlsConn) start(t *Turn) {
 	})
 }
 
-// clientTime returns how long the server has been waiting for the client since its first answer. ok is false if it has
-// not answered yet.
-func (l *tlsConn) clientTime(h *handshake) (took time.Duration, ok bool) {
+// clientTime returns the time since the server's first answer, or 0 if it has not answered yet.
+func (l *tlsConn) clientTime(h *handshake) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if h.answered == 0 {
-		return 0, false
+		return 0
 	}
-	return time.Duration(l.c.l.s.clock.Now() - h.answered), true
+	return time.Duration(l.c.l.s.clock.Now() - h.answered)
 }
 
 // countFromAnswer makes the connect timeout of a running handshake begin at the server's first answer.
@@ -222,15 +222,16 @@ func (c *Conn) handshakeDone(t *Turn) {
 	rest := h.inbox
 	eof := h.eof
 	l.mu.Unlock()
-	took, _ := l.clientTime(h)
+	took := l.clientTime(h)
 	s := c.l.s
 	if h.result != nil {
-		s.handshakeLimits.failed(took)
+		c.noteFailedHandshake(took, false)
 		c.eof = eof
 		c.end(t, h.failure(len(l.tc.ConnectionState().PeerCertificates) > 0))
 		return
 	}
 	s.handshakeLimits.succeeded(took)
+	s.stalled.remove(c.Peer().Addr())
 	s.handshakeDone.Add(1)
 	c.seen = t.tick
 	l.slack = uint16(min(2*took/tickLen, math.MaxUint16))
@@ -266,7 +267,14 @@ func (l *tlsConn) abort(err error) {
 	if h.queued() {
 		s.handshakes.cancel(h.ticket)
 	}
-	if took, ok := l.clientTime(h); ok && err != errHandshakeOverload {
-		s.handshakeLimits.failed(took)
+	l.c.noteFailedHandshake(l.clientTime(h), err == errHandshakeOverload)
+}
+
+// noteFailedHandshake records a handshake as stalled if its client took longer than the grace period.
+func (c *Conn) noteFailedHandshake(took time.Duration, closedEarly bool) {
+	s := c.l.s
+	if took >= s.handshakeLimits.gracePeriod() {
+		s.handshakeLimits.stalled(closedEarly)
+		s.stalled.add(c.Peer().Addr())
 	}
 }

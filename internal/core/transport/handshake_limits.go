@@ -39,7 +39,7 @@ func (m *handshakeLimits) gracePeriod() time.Duration {
 func (m *handshakeLimits) tooLate(waited time.Duration) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.answerTime < m.timeout/20 {
+	if m.clientsAreFast() {
 		return false
 	}
 	needed := m.answerTime + m.answerTime/5
@@ -64,14 +64,17 @@ func (m *handshakeLimits) succeeded(took time.Duration) {
 	}
 }
 
-// failed records a handshake that its client left, or that timed out, the given time after the server's first answer.
-func (m *handshakeLimits) failed(took time.Duration) {
+// stalled records a handshake that has failed after the grace period. If the server has closed it early, its client
+// may only have been slow. So that case counts only while the successful clients are fast.
+func (m *handshakeLimits) stalled(closedEarly bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if took >= m.grace {
+	if !closedEarly || m.clientsAreFast() {
 		m.moveGrace(m.shortestGrace())
 	}
 }
+
+func (m *handshakeLimits) clientsAreFast() bool { return m.answerTime < m.timeout/20 }
 
 func (m *handshakeLimits) shortestGrace() time.Duration { return m.timeout / 5 }
 

@@ -33,13 +33,15 @@ type handshakeQueue struct {
 	running   int
 	computing int       // of running
 	waiting   list.List // of *ticket, the oldest first
+	suspects  list.List // like waiting, for tickets that start only when waiting is empty
 	lostOne   bool      // a handshake has left the queue without a slot since the queue was last empty
 }
 
 // ticket is the place of a handshake in the queue.
 type ticket struct {
-	arrived time.Time // when the ClientHello reached this machine
-	notify  func()    // called when the handshake gets a slot after waiting
+	arrived   time.Time // when the ClientHello reached this machine
+	isSuspect bool      // see stalledAddresses
+	notify    func()    // called when the handshake gets a slot after waiting
 
 	// Guarded by handshakeQueue.mu.
 	element *list.Element // nil unless the handshake is waiting
@@ -52,11 +54,11 @@ func (q *handshakeQueue) enter(k *ticket) bool {
 	defer q.mu.Unlock()
 	switch {
 	case k.hasSlot, k.element != nil:
-	case q.waiting.Len() == 0 && q.hasRoom():
+	case q.queued() == 0 && q.hasRoom():
 		q.lostOne = false
 		q.reserve(k)
 	default:
-		k.element = q.waiting.PushBack(k)
+		k.element = q.listOf(k).PushBack(k)
 		q.startWaiting()
 	}
 	return k.hasSlot
@@ -68,7 +70,7 @@ func (q *handshakeQueue) cancel(k *ticket) {
 	defer q.mu.Unlock()
 	switch {
 	case k.element != nil:
-		q.waiting.Remove(k.element)
+		q.listOf(k).Remove(k.element)
 		k.element = nil
 	case k.hasSlot:
 		k.hasSlot = false
@@ -116,14 +118,23 @@ func (q *handshakeQueue) finish() {
 func (q *handshakeQueue) size() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.running + q.waiting.Len()
+	return q.running + q.queued()
 }
 
 // lacksSlots reports whether handshakes are waiting and all slots are in use.
 func (q *handshakeQueue) lacksSlots() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.waiting.Len() > 0 && q.running >= q.slots()
+	return q.queued() > 0 && q.running >= q.slots()
+}
+
+func (q *handshakeQueue) queued() int { return q.waiting.Len() + q.suspects.Len() }
+
+func (q *handshakeQueue) listOf(k *ticket) *list.List {
+	if k.isSuspect {
+		return &q.suspects
+	}
+	return &q.waiting
 }
 
 func (q *handshakeQueue) hasRoom() bool {
@@ -138,8 +149,9 @@ func (q *handshakeQueue) reserve(k *ticket) {
 
 // startWaiting gives the free slots to waiting handshakes.
 func (q *handshakeQueue) startWaiting() {
-	for q.waiting.Len() > 0 && q.hasRoom() {
-		k := q.waiting.Remove(q.pick()).(*ticket)
+	for q.queued() > 0 && q.hasRoom() {
+		k := q.pick()
+		q.listOf(k).Remove(k.element)
 		k.element = nil
 		q.reserve(k)
 		k.notify()
@@ -149,10 +161,14 @@ func (q *handshakeQueue) startWaiting() {
 // pick returns the handshake that goes next. Normally that is the oldest, so that no client starves. If the server
 // cannot keep up, the oldest client is always the one that is about to give up. Then the newest goes first, because it
 // has the most time left.
-func (q *handshakeQueue) pick() *list.Element {
-	oldest := q.waiting.Front()
-	if q.lostOne || time.Since(oldest.Value.(*ticket).arrived) > q.maxOrderlyWait {
-		return q.waiting.Back()
+func (q *handshakeQueue) pick() *ticket {
+	from := &q.waiting
+	if from.Len() == 0 {
+		from = &q.suspects
+	}
+	oldest := from.Front().Value.(*ticket)
+	if q.lostOne || time.Since(oldest.arrived) > q.maxOrderlyWait {
+		return from.Back().Value.(*ticket)
 	}
 	return oldest
 }

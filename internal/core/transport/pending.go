@@ -116,8 +116,7 @@ func (l *tlsConn) mustMakeRoom() bool {
 	if h.queued() {
 		return s.waitedTooLong(time.Since(h.ticket.arrived))
 	}
-	took, _ := l.clientTime(h)
-	return !h.isSample && took > s.handshakeLimits.gracePeriod() && s.handshakes.lacksSlots()
+	return !h.isSample && l.clientTime(h) > s.handshakeLimits.gracePeriod() && s.handshakes.lacksSlots()
 }
 
 // waitedTooLong reports whether to turn away a client that has waited this long for its handshake to start. Either it

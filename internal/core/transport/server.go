@@ -109,6 +109,7 @@ type Server struct {
 	trims           []uintptr // offsets of the input buffers in a tls.Conn
 	handshakes      handshakeQueue
 	handshakeLimits *handshakeLimits
+	stalled         stalledAddresses
 	waiting         pendingConns
 	makeRoomAfter   uint32 // ticks until a pending connection may be closed to make room
 	loops           []*loop

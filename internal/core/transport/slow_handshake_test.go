@@ -89,6 +89,28 @@ func TestAQueuedClientThatLeavesGetsNoSignature(t *testing.T) {
 	})
 }
 
+func TestAnAddressThatHasStalledWaitsBehindOthers(t *testing.T) {
+	r := newRefuser(t, Options{ConnectTimeout: tickLen}, "tls", serverTLS())
+	stalled := r.dial(t)
+	send(t, stalled, hello(t))
+	r.expect(t, cause.SlowHandshake)
+	if !r.ln.s.stalled.has(stalled.LocalAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()) {
+		t.Error("the address of a stalled handshake was not recorded")
+	}
+	q := queueOfOne(false)
+	q.enter(&ticket{})
+	suspect := &ticket{arrived: time.Now(), isSuspect: true, notify: func() {}}
+	other := &ticket{arrived: time.Now(), notify: func() {}}
+	q.enter(suspect)
+	q.enter(other)
+	for _, want := range []*ticket{other, suspect} {
+		q.compute()()
+		if !q.enter(want) {
+			t.Errorf("the turn has not gone to %+v", want)
+		}
+	}
+}
+
 func TestRunningHandshakesLeaveRoomForOtherConnections(t *testing.T) {
 	eachDriver(t, func(t *testing.T, driver string) {
 		s, ln := serve(t, admittingEcho(), "tls", Options{Driver: driver, MaxConnecting: 8, ConnectTimeout: time.Hour})

@@ -221,8 +221,7 @@ func TestStalledHandshakesMakeRoomAndSlowDevicesReturn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newStorm(t, Options{MaxHandshakes: 64}, time.Millisecond)
 		stop := x.stall(t, 40*time.Millisecond)
-		time.Sleep(time.Minute)
-		if got := x.connectAll(50, 300*time.Millisecond, device{0, 5 * time.Second}); got[1] != 50 {
+		if got := x.connectAll(200, 300*time.Millisecond, device{0, 10 * time.Second}); got[1] != 200 {
 			t.Errorf("healthy clients by their number of attempts: %v, want one attempt each", got)
 		}
 		stop()
