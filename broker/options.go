@@ -96,8 +96,8 @@ type Options struct {
 	// MaxConnectingBytes is the memory for the data of all connections without a CONNACK. A connection that needs more
 	// than is left is closed.
 	MaxConnectingBytes int64 `key:"limits.max_connecting_bytes,bytes" default:"64MiB" range:"64KiB..1024GiB" reload:"restart"`
-	// MaxHandshakes limits the simultaneous TLS handshakes, about 50 KB each. Further handshakes wait. At most three
-	// quarters of MaxConnecting are used. 0: 1024 with 512 MiB of memory, fewer with less, and up to 4096 with more.
+	// MaxHandshakes limits the simultaneous TLS handshakes, about 50 KB each. Further handshakes wait. The limit stays
+	// below MaxConnecting. 0: 1024 with 512 MiB of memory, fewer with less, and up to 4096 with more.
 	MaxHandshakes int `key:"limits.max_handshakes" range:"0..1048576" reload:"restart"`
 	// MaxPacketSize is the largest packet from a client, with its fixed header. MQTT 5 clients learn it, and are
 	// disconnected if they exceed it. A larger message from an older client is acknowledged and dropped, because the

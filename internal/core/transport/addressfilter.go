@@ -128,6 +128,21 @@ func (g *addressFilter) admitted(a netip.Addr) {
 	}
 }
 
+// crowded reports whether the connections of an address that are not admitted use more than half of their limits.
+func (g *addressFilter) crowded(a netip.Addr) bool {
+	o := g.o.Load()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	x := g.addrs[source(a)]
+	switch {
+	case x == nil:
+		return false
+	case o.MaxConnectingPerAddr > 0 && 2*x.connecting > o.MaxConnectingPerAddr:
+		return true
+	}
+	return o.MaxConnsPerAddr > 0 && x.conns+x.connecting > o.MaxConnsPerAddr
+}
+
 // leave must be called when a counted connection is closed.
 func (g *addressFilter) leave(a netip.Addr) {
 	g.mu.Lock()

@@ -151,14 +151,15 @@ func (l *tlsConn) begin(t *Turn) {
 	}
 	waited := time.Since(h.ticket.arrived)
 	l.delayed = waited > min(noticeableDelay, s.o.ConnectTimeout/2)
-	switch {
-	case l.delayed && (c.HungUp() || s.waitedTooLong(waited)):
+	if l.delayed && (c.HungUp() || s.waitedTooLong(waited)) {
 		c.endCrowded(t)
-	case s.handshakes.enter(h.ticket):
-		l.start(t)
-	default:
-		c.lis.drv.arm(t, c)
+		return
 	}
+	hasSlot := s.handshakes.enter(h.ticket)
+	if hasSlot {
+		l.start(t)
+	}
+	c.lis.drv.arm(t, c)
 }
 
 // start runs a handshake that has a slot.
@@ -222,15 +223,15 @@ func (c *Conn) handshakeDone(t *Turn) {
 	rest := h.inbox
 	eof := h.eof
 	l.mu.Unlock()
-	took := l.clientTime(h)
-	s := c.l.s
 	if h.result != nil {
-		c.noteFailedHandshake(took, false)
+		l.noteFailure(h, false)
 		c.eof = eof
 		c.end(t, h.failure(len(l.tc.ConnectionState().PeerCertificates) > 0))
 		return
 	}
-	s.handshakeLimits.succeeded(took)
+	s := c.l.s
+	took := l.clientTime(h)
+	s.handshakeLimits.succeeded(took, h.isSample)
 	s.stalled.remove(c.Peer().Addr())
 	s.handshakeDone.Add(1)
 	c.seen = t.tick
@@ -267,14 +268,14 @@ func (l *tlsConn) abort(err error) {
 	if h.queued() {
 		s.handshakes.cancel(h.ticket)
 	}
-	l.c.noteFailedHandshake(l.clientTime(h), err == errHandshakeOverload)
+	l.noteFailure(h, err == errHandshakeOverload)
 }
 
-// noteFailedHandshake records a handshake as stalled if its client took longer than the grace period.
-func (c *Conn) noteFailedHandshake(took time.Duration, closedEarly bool) {
-	s := c.l.s
-	if took >= s.handshakeLimits.gracePeriod() {
-		s.handshakeLimits.stalled(closedEarly)
-		s.stalled.add(c.Peer().Addr())
+// noteFailure records a handshake as stalled if its client took longer than the grace period.
+func (l *tlsConn) noteFailure(h *handshake, closedEarly bool) {
+	s := l.c.l.s
+	if l.clientTime(h) >= s.handshakeLimits.gracePeriod() {
+		s.handshakeLimits.stalled(closedEarly, h.isSample)
+		s.stalled.add(l.c.Peer().Addr())
 	}
 }

@@ -82,7 +82,9 @@ func (c *Conn) setTail(i *buffer) {
 // handshakeSlots returns the current limit on running TLS handshakes. They may take seconds each, so they must leave
 // some room for other connections. Otherwise all listeners would stop accepting.
 func (s *Server) handshakeSlots() int {
-	return min(s.o.MaxHandshakes, max(int(s.maxConnecting()*3/4), 1))
+	pending := int(s.maxConnecting())
+	reserved := max(pending/16, 1)
+	return min(s.o.MaxHandshakes, max(pending-reserved, 1))
 }
 
 // mustMakeRoom reports whether c should be closed to make room for new connections. This is the case if the server is
@@ -116,16 +118,19 @@ func (l *tlsConn) mustMakeRoom() bool {
 	if h.queued() {
 		return s.waitedTooLong(time.Since(h.ticket.arrived))
 	}
-	return !h.isSample && l.clientTime(h) > s.handshakeLimits.gracePeriod() && s.handshakes.lacksSlots()
+	if h.isSample || l.clientTime(h) <= s.handshakeLimits.gracePeriod() {
+		return false
+	}
+	return s.handshakes.lacksSlots() || l.c.lis.filter.crowded(l.c.Peer().Addr())
 }
 
 // waitedTooLong reports whether to turn away a client that has waited this long for its handshake to start. Either it
-// can no longer finish, or it keeps newer clients in the system's accept queue until they cannot finish either.
+// can no longer finish, or it is in a flood that keeps newer clients in the system's accept queue.
 func (s *Server) waitedTooLong(waited time.Duration) bool {
 	if s.handshakeLimits.tooLate(waited) {
 		return true
 	}
-	return waited > s.handshakeLimits.gracePeriod() && s.crowded() && s.handshakes.lacksSlots()
+	return s.handshakeLimits.tooLateInFlood(waited) && s.crowded() && s.handshakes.lacksSlots()
 }
 
 // checkMemory ends c if there is no memory for its incomplete message.

@@ -36,7 +36,7 @@ type Options struct {
 	// SndBuf and RcvBuf are the sizes of the socket buffers in bytes. Default: the system's sizes.
 	SndBuf, RcvBuf int
 	// MaxHandshakes is the maximum number of concurrent TLS handshakes, which take about 50 KB each. Further ones wait.
-	// At most three quarters of the pending connections run a handshake. Default: 1024.
+	// A sixteenth of MaxConnecting is left to other connections. Default: 1024.
 	MaxHandshakes int
 	// MaxConnecting is the maximum number of pending connections, for which Conn.KeepAlive has not been called yet.
 	// Further connections are not accepted until there is room. Above half of this limit, the server waits for each

@@ -114,10 +114,10 @@ func TestAnAddressThatHasStalledWaitsBehindOthers(t *testing.T) {
 func TestRunningHandshakesLeaveRoomForOtherConnections(t *testing.T) {
 	eachDriver(t, func(t *testing.T, driver string) {
 		s, ln := serve(t, admittingEcho(), "tls", Options{Driver: driver, MaxConnecting: 8, ConnectTimeout: time.Hour})
-		crowd(t, ln, 7, hello(t))
-		wait.Until(t, "seven handshakes", func() bool { return s.ConnectLoad().Handshakes == 7 })
-		if got := s.handshaking(); got > 6 {
-			t.Errorf("%d handshakes are running, want at most three quarters of MaxConnecting", got)
+		crowd(t, ln, 8, hello(t))
+		wait.Until(t, "eight handshakes", func() bool { return s.ConnectLoad().Handshakes == 8 })
+		if got := s.handshaking(); got > 7 {
+			t.Errorf("%d handshakes are running, want fewer than MaxConnecting", got)
 		}
 	})
 }
@@ -130,4 +130,19 @@ func TestATimeoutNamesItsSetting(t *testing.T) {
 			t.Errorf("got %q, want it to name limits.connect_timeout", err)
 		}
 	}
+}
+
+func TestStalledHandshakesDoNotUseUpTheLimitOfTheirAddress(t *testing.T) {
+	t.Parallel()
+	eachDriver(t, func(t *testing.T, driver string) {
+		t.Parallel()
+		r := newRefuser(t, Options{Driver: driver, ConnectTimeout: 2 * time.Hour}, "tls", serverTLS())
+		limits := r.ln.s.handshakeLimits
+		limits.mu.Lock()
+		limits.grace = time.Millisecond
+		limits.mu.Unlock()
+		r.ln.SetAccess(Access{MaxConnectingPerAddr: 4})
+		crowd(t, r.ln, 3, hello(t))
+		r.expect(t, cause.Crowded)
+	})
 }

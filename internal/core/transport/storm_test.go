@@ -233,3 +233,28 @@ func TestStalledHandshakesMakeRoomAndSlowDevicesReturn(t *testing.T) {
 		}
 	})
 }
+
+func TestABurstWaitsForFewPendingConnections(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		x := newStorm(t, Options{MaxConnecting: 64}, time.Millisecond)
+		if got := x.connectAll(200, 0, device{1100 * time.Millisecond, 10 * time.Second}); got[1] != 200 {
+			t.Errorf("devices by their number of attempts: %v, want one attempt each", got)
+		}
+	})
+}
+
+func TestAFewSlowDevicesDoNotProtectAFlood(t *testing.T) {
+	limits := newHandshakeLimits(10 * time.Second)
+	for i := range 1000 {
+		isSample := limits.start()
+		if i%11 == 0 {
+			limits.succeeded(3*time.Second, isSample)
+		} else {
+			limits.stalled(!isSample, isSample)
+		}
+	}
+	if got := limits.gracePeriod(); got != 2*time.Second {
+		t.Errorf("the grace period is %v, want 2 s", got)
+	}
+}
