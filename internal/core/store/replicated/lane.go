@@ -29,8 +29,7 @@ type pendingRecord struct {
 	work         int
 	messageBytes int32  // of the message that the record publishes, with all its parts; otherwise 0
 	cost         int32  // in its current lane
-	retains      uint32 // a hash of the topic of a retained message; otherwise 0
-	unconfirmed  bool   // it is a retained message with QoS 0
+	retains      uint32 // a hash of the topic of a retained message or will; otherwise 0
 	urgent       bool
 	part         bool // of a large message
 	last         bool // it waits for all records before it
@@ -63,10 +62,10 @@ type lane struct {
 	broadcasts int // the number of waiting records whose work is at least broadcastFrom
 	parts      int // the number of waiting parts
 
-	unconfirmed map[uint32]topicBacklog // by pendingRecord.retains
+	retained map[uint32]topicBacklog // by pendingRecord.retains
 }
 
-// topicBacklog counts the waiting retained QoS 0 messages of a topic. In mainLane they all have one source.
+// topicBacklog counts the waiting retained messages of a topic. In mainLane they all have one source.
 type topicBacklog struct {
 	source   uint64
 	messages int
@@ -162,20 +161,21 @@ func (l *lane) count(b *backlog, x *pendingRecord, sign int) {
 	if x.part {
 		l.parts += sign
 	}
-	if x.unconfirmed {
-		messages := l.unconfirmed[x.retains].messages + sign
-		put(&l.unconfirmed, x.retains, topicBacklog{x.source, messages})
+	if x.retains != 0 {
+		messages := l.retained[x.retains].messages + sign
+		put(&l.retained, x.retains, topicBacklog{x.source, messages})
 		if messages == 0 {
-			delete(l.unconfirmed, x.retains)
+			delete(l.retained, x.retains)
 		}
 	}
 }
 
-// flushRetained passes on the retained QoS 0 messages that another source has for the topic of x, with the records
-// before them. Their sender cannot tell that they still wait, and if x overtook them, the older value would stay.
+// flushRetained passes on the retained messages that another source has for the topic of x, with the records before
+// them. If x overtook them, the older value would stay. Their sender cannot always wait for them: QoS 0 messages and
+// wills are not acknowledged, and it may have reconnected with another client ID.
 func (l *lane) flushRetained(x *pendingRecord, to func(pendingRecord)) {
 	for {
-		earlier, waits := l.unconfirmed[x.retains]
+		earlier, waits := l.retained[x.retains]
 		if !waits || earlier.source == x.source {
 			return
 		}

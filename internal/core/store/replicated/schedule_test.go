@@ -201,25 +201,37 @@ func TestBlocksAreSmallOnlyWhileTheLinkIsCongested(t *testing.T) {
 	}
 }
 
-func TestARetainedMessageDoesNotOvertakeOneWithQoS0(t *testing.T) {
+func TestARetainedMessageDoesNotOvertakeAnOlderOne(t *testing.T) {
 	const older, newer = 100, 101
-	w := newTestWriter()
-	w.upload(t, 10, 5, 100_000)
-	w.commit()
-	for i, size := range []int{110_000, 10} {
-		m := publishOf(packet.Message{Topic: "state", Retain: true, Payload: make([]byte, size)})
-		if err := w.addRecord(record{kind: kindPublish, epoch: older + uint64(i), msg: m}); err != nil {
-			t.Fatal(err)
-		}
+	retained := func(qos packet.QoS, size int) *packet.Publish {
+		return publishOf(packet.Message{Topic: "state", QoS: qos, Retain: true, Payload: make([]byte, size)})
 	}
-	var order []uint64
-	for b := w.commit(); b != nil; b = w.commit() {
-		for _, x := range b.waiters {
-			order = append(order, w.sourceOf[x.token])
+	backlog := record{kind: kindPublish, epoch: older, msg: publishOf(packet.Message{Topic: "t", Payload: make([]byte, 110_000)})}
+	online := record{kind: kindPublish, epoch: newer, msg: retained(1, 10)}
+	for name, records := range map[string][]record{
+		"QoS 0":                   {{kind: kindPublish, epoch: older, msg: retained(0, 110_000)}, online},
+		"QoS 1":                   {{kind: kindPublish, epoch: older, msg: retained(1, 110_000)}, online},
+		"a will behind a backlog": {backlog, {kind: kindPublishWill, epoch: older, msg: retained(1, 10)}, online},
+	} {
+		w := newTestWriter()
+		w.upload(t, 10, 5, 100_000)
+		w.commit()
+		for _, r := range records {
+			if err := w.addRecord(r); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	if slices.Index(order, older) > slices.Index(order, newer) || len(w.mainLane.unconfirmed) > 0 {
-		t.Errorf("the sources have the order %v, and %v is left", order, w.mainLane.unconfirmed)
+		var order []uint64
+		for b := w.commit(); b != nil; b = w.commit() {
+			for _, x := range b.waiters {
+				if source := w.sourceOf[x.token]; source >= older {
+					order = append(order, source)
+				}
+			}
+		}
+		if len(order) != len(records) || !slices.IsSorted(order) || len(w.mainLane.retained) > 0 {
+			t.Errorf("%s: got the sources %v with %v left, want %d last and nothing left", name, order, w.mainLane.retained, newer)
+		}
 	}
 }
 

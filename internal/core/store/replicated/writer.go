@@ -150,12 +150,11 @@ func (w *writer) addLocked(r record, c store.Completer, token uint64) error {
 	x := pendingRecord{encoded: encoded, completer: c, token: token, source: r.source(), work: w.work(&r), urgent: r.kind != kindAck}
 	if r.kind == kindPublish {
 		x.messageBytes = int32(len(encoded))
-		if r.msg.Retain() {
-			x.retains = checksum(r.msg.Topic()) | 1
-			x.unconfirmed = r.msg.QoS() == 0
-		}
 		w.messages.Add(1)
 		w.messageBytes.Add(int64(x.messageBytes))
+	}
+	if (r.kind == kindPublish || r.kind == kindPublishWill) && r.msg.Retain() {
+		x.retains = checksum(r.msg.Topic()) | 1
 	}
 	x.last = r.kind == kindGoodbye
 	if len(encoded) > largeRecord && w.format() >= partFormat {
