@@ -162,7 +162,7 @@ func (g *Delegation) fetch(q Question, epoch uint32, steady bool) (_ Answer, kno
 	}
 	now := uptime()
 	isExpired := held.expired(now)
-	if isExpired && g.outage.failure == ServiceDown {
+	if isExpired && g.outage.coversAllAnswers() {
 		held.prolong(g.outage, now)
 	}
 	if held.expired(now) {

@@ -8,8 +8,9 @@ import (
 )
 
 // After a failed request, a connection uses its last answers for one cache time, and then asks again. Only its own
-// requests count: a failure about another client must not restore a withdrawn right. ServiceDown covers all of its
-// answers, or a hung service would stall a gateway once for each topic. ServiceError covers only its own question.
+// requests count: a failure about another client must not restore a withdrawn right. From the second failure in a
+// row, ServiceDown covers all of its answers, or a hung service would stall a gateway once for each topic. A single
+// failure and ServiceError cover only their own question.
 
 // Failure is a kind of failed request after which a connection uses its last answers.
 type Failure byte
@@ -44,6 +45,10 @@ func (o *outage) record(f Failure, now time.Duration) {
 		*o = outage{f, o.first, now}
 	}
 }
+
+// coversAllAnswers reports whether the connection may use its last answers without asking. One failure is not enough,
+// because a stray error from a working service would restore every withdrawn right.
+func (o *outage) coversAllAnswers() bool { return o.failure == ServiceDown && o.latest > o.first }
 
 // heldAnswer is the last answer to a question. Its times are results of uptime.
 type heldAnswer struct {

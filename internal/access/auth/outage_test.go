@@ -177,7 +177,22 @@ func TestAServerErrorProlongsOnlyItsOwnQuestion(t *testing.T) {
 	})
 }
 
-func TestOneFailureCoversAllTopicsOfAGateway(t *testing.T) {
+func TestAStrayFailureRestoresNoOtherRights(t *testing.T) {
+	for _, status := range []int32{429, 502, 503, 504} {
+		withOutage(t, time.Minute, func(_ *testing.T, x *outage) {
+			x.expect("state", broker.Allow)
+			x.expect("door", broker.Allow)
+			time.Sleep(2 * time.Minute)
+			x.status.Store(status)
+			x.expect("state", broker.Allow)
+			x.status.Store(200)
+			time.Sleep(time.Second)
+			x.expect("door", broker.Deny)
+		})
+	}
+}
+
+func TestTwoFailuresCoverAllTopicsOfAGateway(t *testing.T) {
 	withOutage(t, time.Minute, func(t *testing.T, x *outage) {
 		for _, status := range []int32{204, 504} {
 			time.Sleep(time.Minute)
@@ -187,8 +202,8 @@ func TestOneFailureCoversAllTopicsOfAGateway(t *testing.T) {
 				x.expect(fmt.Sprint(i), broker.Allow)
 			}
 		}
-		if n := x.requests.Load(); n != 1 {
-			t.Errorf("got %d requests to the hung service, want 1", n)
+		if n := x.requests.Load(); n != 2 {
+			t.Errorf("got %d requests to the hung service, want 2", n)
 		}
 	})
 }
