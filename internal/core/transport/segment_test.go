@@ -133,3 +133,45 @@ func TestRecordsAndFramesEndWithMessages(t *testing.T) {
 		}
 	})
 }
+
+// TestPongOvertakesALargeMessage starts with a small message, so that the frames do not end at multiples of sealSize.
+func TestPongOvertakesALargeMessage(t *testing.T) {
+	const large = 8 << 20
+	eachDriver(t, func(t *testing.T, driver string) {
+		pinged := make(chan struct{}, 1)
+		_, ln := serve(t, &echo{feed: func(t *Turn, c *Conn, b []byte) (int, error) {
+			if b[0] == 0 {
+				c.Append(t, append(frame(1, 1000), frame(2, large)...))
+			} else {
+				pinged <- struct{}{}
+			}
+			return len(b), nil
+		}}, "wss", Options{Driver: driver, SndBuf: 64 << 10})
+		socket, err := net.Dial("tcp", ln.Addr().String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer socket.Close()
+		_ = socket.SetDeadline(time.Now().Add(wait.Patience))
+		_ = socket.(*net.TCPConn).SetReadBuffer(128 << 10)
+		nc := clientTLS(socket)
+		w := (&rawWS{t, nc, bufio.NewReader(nc)}).upgrade()
+		send(t, nc, clientFrame(0x82, []byte{0}))
+		if _, _, err := w.frame(); err != nil {
+			t.Fatal(err)
+		}
+		send(t, nc, append(clientFrame(0x89, nil), clientFrame(0x82, []byte{1})...))
+		wait.Receive(t, "the message after the ping", pinged)
+		for received := 0; received < large/2; {
+			op, payload, err := w.frame()
+			if err != nil {
+				t.Fatal(err)
+			}
+			if op == 0x8A {
+				return
+			}
+			received += len(payload)
+		}
+		t.Errorf("got %d bytes of the message, want a pong before them", large/2)
+	})
+}

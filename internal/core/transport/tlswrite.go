@@ -61,7 +61,7 @@ func (c *Conn) tlsWrite(t *Turn, q *chunk, n int) (rest *chunk, done int, err er
 }
 
 // sealOutput encrypts the control frames of the WebSocket layer, and about sealSize bytes from the cursor. It returns
-// how many bytes it has read.
+// how many bytes it has read. It completes a WebSocket frame, because a pong can only be sent between frames.
 func (c *Conn) sealOutput(t *Turn, at cursor) (int, error) {
 	l := c.x.tls
 	if w := c.x.ws; w != nil && len(w.pre) > 0 {
@@ -71,13 +71,16 @@ func (c *Conn) sealOutput(t *Turn, at cursor) (int, error) {
 		w.dropPrefix(len(w.pre))
 	}
 	queued := at.unread
-	for at.unread > 0 && queued-at.unread < sealSize {
+	for at.unread > 0 && (queued-at.unread < sealSize || c.withinFrame()) {
 		if err := l.seal(c.nextRecord(t, &at)); err != nil {
 			return 0, err
 		}
 	}
 	return queued - at.unread, nil
 }
+
+// withinFrame reports whether the writer has started a WebSocket frame and not completed it.
+func (c *Conn) withinFrame() bool { return c.x.ws != nil && c.x.segment.left > 0 }
 
 // nextRecord reads the plaintext of one record. The result is valid until the next call.
 func (c *Conn) nextRecord(t *Turn, at *cursor) []byte {
