@@ -162,7 +162,7 @@ func (m *Message) matchItems(now time.Time) (all []*item) {
 			it = m.newItem(rankHazard, x.Device, " reports "+hazard, " report "+hazard, since)
 			it.began = x.Since
 		case others == nil:
-			it = m.newItem(rankAlert, x.Device, valueWords(x), "", since)
+			it = m.newItem(max(rankCritical, m.rank()), x.Device, valueWords(x), "", since)
 			others = it
 		default:
 			others.details = append(others.details, oneLine(x.String())+".")

@@ -13,7 +13,8 @@ const (
 	rankHazard       rank = iota
 	rankMissedHazard      // it ended before the receiver was notified
 	rankGateway
-	rankAlert
+	rankCritical
+	rankWarning
 	rankEnded
 )
 
@@ -27,8 +28,10 @@ func (m *Message) rank() rank {
 		return rankEnded
 	case m.Absence != nil && m.Absence.Behind > 0:
 		return rankGateway
+	case m.Severity != "critical":
+		return rankWarning
 	}
-	return rankAlert
+	return rankCritical
 }
 
 // hazards returns the matches that are alarms of detectors, newest first.

@@ -107,6 +107,18 @@ func TestWordsForAPhone(t *testing.T) {
 	}
 }
 
+func TestACriticalAlertComesBeforeAWarning(t *testing.T) {
+	battery := aboutValues(Firing, alarm("door", "battery_low"))
+	battery.Severity = "warning"
+	certificate := Message{State: Firing, Alert: Alert{Key: Key{"tls", "cloud"}, Severity: "warning"}}
+	for _, warning := range []Message{battery, certificate} {
+		n := newNotice(append([]Message{warning}, deadPlugs(1)...), morning(62))
+		if want := "plug-0 is offline"; n.title != want {
+			t.Errorf("got the title %q, want %q", n.title, want)
+		}
+	}
+}
+
 func TestNoLimitRemovesAHazard(t *testing.T) {
 	ms := deadPlugs(40)
 	for i := range 200 {
