@@ -206,7 +206,7 @@ func (w *willFlags) register(g FlagGroup) {
 
 // parseVersion reads a version of MQTT, such as 311, 3.1.1 or mqttv311.
 func parseVersion(s string) (packet.Version, error) {
-	digits := strings.ReplaceAll(strings.TrimSuffix(strings.TrimPrefix(s, "mqttv"), ".0"), ".", "")
+	digits := strings.ReplaceAll(strings.TrimSuffix(strings.TrimPrefix(strings.ToLower(s), "mqttv"), ".0"), ".", "")
 	v, ok := map[string]packet.Version{"5": packet.V5, "311": packet.V311, "31": packet.V31}[digits]
 	if !ok {
 		return 0, Expected("5, 311 or 31", s)
@@ -215,7 +215,7 @@ func parseVersion(s string) (packet.Version, error) {
 }
 
 func parseTLSVersion(s string) (string, error) {
-	v := strings.TrimPrefix(s, "tlsv")
+	v := strings.TrimPrefix(strings.ToLower(s), "tlsv")
 	if !slices.Contains([]string{"1.0", "1.1", "1.2", "1.3"}, v) {
 		return "", Expected("1.2, 1.3, or for old servers 1.0 or 1.1", s)
 	}

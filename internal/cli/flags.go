@@ -13,6 +13,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/base/setting"
 )
 
 // FlagGroup is a group of flags that appear under one title in a command's help.
@@ -192,15 +193,16 @@ func wordValue[T any](p *T, parse func(string) (T, error), words ...string) *val
 	return &value{kind: strings.Join(words, "|"), words: words, set: parseInto(p, parse)}
 }
 
-// Choice adds a flag that accepts one of the words.
+// Choice adds a flag that accepts one of the words, in any case.
 func (g FlagGroup) Choice(p *string, words []string, name, short, doc string) {
 	g.add(&value{
 		kind: strings.Join(words, "|"), words: words,
 		set: func(s string) error {
-			if !slices.Contains(words, s) {
+			i := setting.IndexWord(words, s)
+			if i < 0 {
 				return Expected("one of "+strings.Join(words, ", "), s)
 			}
-			*p = s
+			*p = words[i]
 			return nil
 		},
 		show: func() string { return *p },

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"math"
+	"strings"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/packet"
@@ -27,7 +28,7 @@ func (g FlagGroup) messageProperties(m *packet.Message, prefix string) {
 }
 
 func parsePayloadFormat(s string) (byte, error) {
-	switch s {
+	switch strings.ToLower(s) {
 	case "text", "1":
 		return 1, nil
 	case "bytes", "0":

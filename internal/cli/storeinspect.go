@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
@@ -237,6 +238,7 @@ func storeQueuesCommand(p Process) *cobra.Command {
 		Args:    WantArgs(0, 1),
 	}
 	onData(c, p, func(dir string, _ []string) error {
+		sort = strings.ToLower(sort)
 		if sort != "bytes" && sort != "messages" {
 			return Usage(fmt.Sprintf("--sort: %q is not a valid choice", sort), "write bytes or messages")
 		}

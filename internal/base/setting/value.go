@@ -30,6 +30,11 @@ func (k Key) Set(in any, v string) (what, hint string) {
 	return what, hint
 }
 
+// IndexWord returns the position of v in words, ignoring case, or -1 if it is not there.
+func IndexWord(words []string, v string) int {
+	return slices.IndexFunc(words, func(w string) bool { return strings.EqualFold(w, v) })
+}
+
 func (k Key) set(field reflect.Value, v string) (what, hint string) {
 	switch k.Kind {
 	case Text, Texts:
@@ -37,13 +42,13 @@ func (k Key) set(field reflect.Value, v string) (what, hint string) {
 	case Words:
 		return k.setWords(field, v)
 	case Word:
-		switch i := slices.Index(k.Words, v); {
+		switch i := IndexWord(k.Words, v); {
 		case i < 0:
 			return k.notOneOf(v)
 		case field.CanUint():
 			field.SetUint(uint64(i))
 		default:
-			field.SetString(v)
+			field.SetString(k.Words[i])
 		}
 	case Switch:
 		if !strings.EqualFold(v, "true") && !strings.EqualFold(v, "false") {
@@ -91,14 +96,15 @@ func setText(field reflect.Value, v string) (what, hint string) {
 func (k Key) setWords(field reflect.Value, v string) (what, hint string) {
 	var words []string
 	for w := range strings.SplitSeq(v, ",") {
-		switch w = strings.TrimSpace(w); {
+		w = strings.TrimSpace(w)
+		switch i := IndexWord(k.Words, w); {
 		case v == "":
-		case !slices.Contains(k.Words, w):
+		case i < 0:
 			return k.notOneOf(w)
-		case slices.Contains(words, w):
+		case slices.Contains(words, k.Words[i]):
 			return fault.Quote(w) + " appears twice", "remove one of them"
 		default:
-			words = append(words, w)
+			words = append(words, k.Words[i])
 		}
 	}
 	field.Set(reflect.ValueOf(words))

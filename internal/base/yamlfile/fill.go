@@ -132,7 +132,11 @@ func decode(name string, k setting.Key, n *yaml.Node, field any) fault.Faults {
 	if err == nil || unquoted(n).Decode(field) == nil { // a number in quotes, for example
 		return nil
 	}
-	if _, moment := field.(*time.Time); moment {
+	if moment, isTime := field.(*time.Time); isTime {
+		if t, ok := setting.ParseTime(cmp.Or(n.Alias, n).Value); ok {
+			*moment = t
+			return nil
+		}
 		return at(name, n, fmt.Sprintf("%s: %.100q is not a time with a time zone", k.Name, n.Value),
 			"for example 2026-12-24T20:00:00Z, or with an offset from UTC 2026-12-24T21:00:00+01:00")
 	}

@@ -107,3 +107,39 @@ func TestFillerReadsTagsOnce(t *testing.T) {
 		t.Errorf("%v allocations for the first mapping, %v for later ones", first, later)
 	}
 }
+
+func TestWordsInAnyCase(t *testing.T) {
+	var got struct {
+		Level      string   `key:"level" words:"debug info"`
+		Algorithms []string `key:"algorithms" words:"HS256 EdDSA"`
+	}
+	root, _ := Parse("f.yaml", []byte("level: INFO\nalgorithms: [hs256, EDDSA]"), 1)
+	faults := Fill("f.yaml", root, &got)
+	if faults != nil || got.Level != "info" || strings.Join(got.Algorithms, " ") != "HS256 EdDSA" {
+		t.Errorf("got %v with faults %v, want info, HS256 and EdDSA", got, faults)
+	}
+	root, _ = Parse("f.yaml", []byte("words: [a, A]"), 1)
+	if faults = Fill("f.yaml", root, new(allKinds)); !strings.Contains(faults.Error(), "appears twice") {
+		t.Errorf("got the faults %v, want one about a repeated word", faults)
+	}
+}
+
+func TestSpellingsOfTimes(t *testing.T) {
+	evening := time.Date(2027, 12, 24, 20, 0, 0, 0, time.UTC)
+	for text, want := range map[string]time.Time{
+		"2027-12-24 20:00:00Z":       evening,
+		"2027-12-24t20:00:00z":       evening,
+		"2027-12-24T20:00:00+0000":   evening,
+		"2027-12-24 21:00:00+01:00":  evening,
+		"2027-12-24 21:00:00.000+01": evening,
+		"2027-12-24 15:00:00 -0500":  evening,
+		"2027-12-24T20:00:00":        {},
+		"2027-12-24 20:00:00 CST":    {},
+	} {
+		root, _ := Parse("f.yaml", []byte("until: "+text), 1)
+		var got allKinds
+		if faults := Fill("f.yaml", root, &got); !got.Until.Equal(want) || (faults != nil) != want.IsZero() {
+			t.Errorf("%s: got %v with faults %v, want %v", text, got.Until, faults, want)
+		}
+	}
+}

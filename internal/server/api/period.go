@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/setting"
 )
 
 // Period contains the parameters that select a period.
@@ -36,16 +38,21 @@ func (p Period) Times(now time.Time) (from, to time.Time, err error) {
 	return from, to, nil
 }
 
-// ReadTime parses text as an RFC 3339 time or a date. If text is empty, it returns the last argument as the default.
-// Error messages use name to identify the request parameter.
+// ReadTime parses text as a time with a zone or as a date. If text is empty, it returns the last argument as the
+// default. Error messages use name to identify the request parameter.
 func ReadTime(name, text string, otherwise time.Time) (time.Time, error) {
 	if text == "" {
 		return otherwise, nil
 	}
-	// In a query, an unescaped + arrives as a space.
-	plain := strings.Replace(strings.ToUpper(strings.TrimSpace(text)), " ", "+", 1)
-	for _, layout := range []string{time.RFC3339, time.DateOnly} {
-		if t, err := time.Parse(layout, plain); err == nil {
+	plain := strings.TrimSpace(text)
+	if t, err := time.Parse(time.DateOnly, plain); err == nil {
+		return t, nil
+	}
+	if t, ok := setting.ParseTime(plain); ok {
+		return t.UTC(), nil
+	}
+	if i := strings.LastIndex(plain, " "); i >= 0 { // in a query, an unescaped + arrives as a space
+		if t, ok := setting.ParseTime(plain[:i] + "+" + plain[i+1:]); ok {
 			return t.UTC(), nil
 		}
 	}

@@ -27,6 +27,10 @@ func TestPeriod(t *testing.T) {
 			at("2026-12-01T07:00:00Z"), at("2026-12-02T08:00:00.5Z"),
 		},
 		"a plus, not escaped": {Period{Back: day, From: "2026-12-01t08:00:00 01:00"}, at("2026-12-01T07:00:00Z"), now},
+		"other spellings": {
+			Period{Back: day, From: "2026-12-01 08:00:00Z", To: "2026-12-02 08:00:00+0100"},
+			at("2026-12-01T08:00:00Z"), at("2026-12-02T07:00:00Z"),
+		},
 		"dates": {
 			Period{Back: day, From: "2026-12-01", To: " 2026-12-08 "}, at("2026-12-01T00:00:00Z"), at("2026-12-08T00:00:00Z"),
 		},

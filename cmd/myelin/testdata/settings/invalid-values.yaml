@@ -3,7 +3,7 @@ io: epoll
 shutdown_grace: 10
 pprof: 0.0.0.0:6060
 log:
-  level: DEBUG
+  level: DEBUGG
   format: jason
 limits:
   max_packet_size: 256MiB
