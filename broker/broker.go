@@ -83,7 +83,8 @@ type Broker struct {
 	stats       stats
 	takeovers   reconnect.Takeovers
 	recorders   recent.Recorders[*session]
-	fullWindows sync.Map // from *session to the *atomic.Uint32 second at which it got markFullWindow
+	fullWindows sync.Map // from *session to the *atomic.Int64 nanosecond at which it got markFullWindow
+	backlogs    backlogTrends
 	firstSent   sync.Map // from *session with markAwaitsAck to the uint32 second at which it got that mark
 
 	// Single values that any goroutine may read and change.

@@ -163,7 +163,7 @@ func (b *Broker) logDrop(s *session, m *packet.Publish, why DropReason, blame st
 	address, user := b.registry.peer(s)
 	about = append(about, "client", s.ClientID(), "user", user, "address", address)
 	if why == DropQueueFull && address != "" && s.marks.Load()&markDefaultWindow != 0 {
-		about = append(about, "hint", "limits.default_inflight limits the rate of this client")
+		about = append(about, "hint", defaultWindowHint)
 	}
 	b.log.Warn("message dropped, further drops are only counted", describeDrop(about, m, why)...)
 }

@@ -78,10 +78,10 @@ func (w *worker) noteFullWindow(s *session) {
 	}
 	since, known := w.b.fullWindows.Load(s)
 	if !known {
-		since = new(atomic.Uint32)
+		since = new(atomic.Int64)
 		w.b.fullWindows.Store(s, since)
 	}
-	since.(*atomic.Uint32).Store(w.now)
+	since.(*atomic.Int64).Store(w.nowNano)
 	s.marks.Or(markFullWindow)
 }
 
@@ -103,7 +103,8 @@ func (w *worker) noteAcknowledged(s *session, done bool) {
 	}
 }
 
-// stallNotes describes the clients whose windows stay full, and those that have never acknowledged a message.
+// stallNotes describes the clients whose windows stay full, that have never acknowledged a message, or that are falling
+// behind.
 func (b *Broker) stallNotes() (all []judge.Finding) {
 	now := b.wall(b.now())
 	listed := map[*session]bool{}
@@ -123,12 +124,12 @@ func (b *Broker) stallNotes() (all []judge.Finding) {
 		}
 	}
 	for s, since := range b.fullWindows.Range {
-		add(s.(*session), markFullWindow, since.(*atomic.Uint32).Load(), judge.StallAfter)
+		add(s.(*session), markFullWindow, uint32(since.(*atomic.Int64).Load()/1e9), judge.StallAfter)
 	}
 	for s, since := range b.firstSent.Range {
 		add(s.(*session), markAwaitsAck, since.(uint32), judge.FirstAckWithin)
 	}
-	return all
+	return append(all, b.behindNotes(listed, recent.MaxLosses-len(all))...)
 }
 
 // stalledMessages returns the number of messages in flight if the stall with this mark lasts, and otherwise 0. A window

@@ -49,6 +49,7 @@ func (b *Broker) watchLoad(ctx context.Context) {
 			b.trimSlowClients(inUse())
 			b.memoryQueues.renewReads()
 			b.updateLoad(inUse)
+			b.sampleBacklogs()
 			b.logFull(time.Now())
 		}
 	}

@@ -122,7 +122,8 @@ type Options struct {
 	MaxInflight uint16 `key:"limits.max_inflight" default:"1024" range:"1..65535"`
 	// DefaultInflight limits the unacknowledged QoS 1 and 2 messages to a client that announces no receive maximum,
 	// such as every MQTT 3.x client. A low value keeps a slow client's ping response from waiting behind its backlog,
-	// but allows only that many messages for each round trip. 0: only MaxInflight applies.
+	// but allows only that many messages for each round trip. It is lifted for a client that acknowledges in batches.
+	// 0: only MaxInflight applies.
 	DefaultInflight uint16 `key:"limits.default_inflight" range:"0..65535"`
 	// MaxInflightBytes limits the bytes of the unacknowledged messages to a client: topics, properties and payloads.
 	// One message may always be in flight, whatever its size.

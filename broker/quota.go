@@ -262,6 +262,7 @@ func (c *conn) resumeWithinQuota(w *worker) {
 	if closed && out == 0 {
 		c.s.out.Send.Max = m.window
 		m.window = 0
+		c.s.marks.And(^uint32(markFullWindow)) // its messages have waited for the quota, and not for the client
 	}
 	c.s.mu.Unlock()
 	switch {

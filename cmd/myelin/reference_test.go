@@ -58,6 +58,7 @@ Empty environment variables are ignored, as are those that Kubernetes sets for s
 ` + "`myelin config check --config myelin.yaml`" + ` runs the same checks without starting the broker. On SIGHUP, Myelin reloads the file and logs which settings changed and which need a restart. Some changes apply only to new connections.
 If the file is invalid, the running configuration stays in effect.
 
+Words from a list of allowed values, such as info, are not case-sensitive.
 Sizes are in bytes, or take the unit B, kB, KiB, MB, MiB, GB or GiB. Durations take the units ms, s, m, h or d (` + "`1m30s`" + `).
 
 Myelin reads two more environment variables: ` + "`MYELIN_CONFIG`" + ` names the configuration file, and ` + "`MYELIN_CPUPROFILE`" + ` names an output file for a CPU profile of the whole run.

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	mqtt "github.com/eclipse/paho.mqtt.golang"
+
 	"github.com/myelin-mqtt/myelin/client"
 )
 
@@ -25,6 +27,12 @@ func TestLibraries(t *testing.T) {
 	for _, driver := range drivers() {
 		brokers = append(brokers, generatedMyelin(t, driver))
 	}
+	t.Run("paho-go-batches/tcp", func(t *testing.T) {
+		t.Parallel()
+		for _, b := range brokers {
+			acknowledgeInBatches(t, b)
+		}
+	})
 	// Another Python in PATH does not see Debian's packages.
 	python := func(loop string) []string { return []string{"/usr/bin/python3", "testdata/library.py", loop} }
 	for _, library := range []struct {
@@ -127,6 +135,35 @@ func queuedForSlowHandler(c *libraryClient) error {
 			ahead, perMessage, keepAlive)
 	}
 	return nil
+}
+
+// acknowledgeInBatches consumes like Telegraf, which acknowledges only when it flushes. After the first flush, the rest
+// of a backlog must arrive without another one.
+func acknowledgeInBatches(t *testing.T, b *libraryBroker) {
+	const (
+		defaultWindow = 20
+		flushInterval = 2500 * time.Millisecond
+	)
+	received := newInbox[mqtt.Message]()
+	consumer := open3(t, "tcp://"+b.addrs["tcp"], func(o *mqtt.ClientOptions) {
+		o.SetUsername(b.login.User).SetPassword(b.login.Password).SetCleanSession(false).SetAutoAckDisabled(true)
+		o.SetDefaultPublishHandler(func(_ mqtt.Client, m mqtt.Message) { received <- m })
+	})
+	sensors := &libraryClient{t: t, topic: unique("readings"), publisher: b.connect(t, unique("sensors"))}
+	done3(t, "subscribe", consumer.Subscribe(sensors.topic, 1, nil))
+	backlog := numbered(200)
+	sensors.send(1, backlog...)
+	batch := received.take(t, defaultWindow)
+	time.Sleep(flushInterval) // the pause is what the broker recognizes, and a longer one does no harm
+	for _, m := range batch {
+		m.Ack()
+	}
+	batch = append(batch, received.take(t, len(backlog)-defaultWindow)...)
+	for i, m := range batch {
+		if string(m.Payload()) != backlog[i] {
+			t.Fatalf("%s: message %d is %q, want %q", b.name, i, m.Payload(), backlog[i])
+		}
+	}
 }
 
 func sixtyRetained(c *libraryClient) error {

@@ -25,7 +25,7 @@ const (
 	IsUnstable      Trouble = "unstable"     // its connections break again and again
 	IsRejected      Trouble = "rejected"     // messages from it were not accepted
 	CannotSubscribe Trouble = "unsubscribed" // it lacks a subscription that was refused
-	IsStalled       Trouble = "stalled"      // it has stopped acknowledging
+	IsStalled       Trouble = "stalled"      // it has stopped acknowledging, or is falling behind
 	HasAlarm        Trouble = "alarm"        // a detector reports a hazard
 	MatchesRule     Trouble = "value"        // a value matches a rule
 	IsMissing       Trouble = "alert"        // a watch or a probe misses it, or it is a gateway and offline
@@ -57,6 +57,10 @@ type Finding struct {
 	NeverAcknowledged bool `json:",omitempty"` // the stall is not that of a full window
 	DefaultWindow     int  `json:",omitempty"` // the client's window, if limits.default_inflight has set it
 
+	// These fields are set if a stalled subscriber still acknowledges, but is falling behind.
+	Waiting    int           `json:",omitempty"` // the messages behind its window
+	WaitingFor time.Duration `json:",omitempty"` // the age of the oldest one
+
 	// These fields describe what a device reports, or what a probe has found.
 	Hazard    string      `json:",omitempty"` // such as "a leak"
 	Value     string      `json:",omitempty"` // the value of a detector with its name
@@ -68,6 +72,9 @@ type Finding struct {
 	GatewayDown bool `json:",omitempty"` // see Facts
 	Detectors   int  `json:",omitempty"`
 }
+
+// FallsBehind reports whether the finding is about a client that acknowledges messages more slowly than they arrive.
+func (f *Finding) FallsBehind() bool { return f.Waiting > 0 }
 
 // IsDenial reports whether the access rules have denied messages or a subscription of the client.
 func (f *Finding) IsDenial() bool {

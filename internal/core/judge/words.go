@@ -19,16 +19,7 @@ func (f *Finding) Words() cause.Words {
 	case MatchesRule, IsMissing:
 		return f.Found
 	case IsStalled:
-		if f.NeverAcknowledged {
-			return cause.Words{
-				Seen:    "it has not acknowledged any message on this connection",
-				Usually: "its program does not read or acknowledge messages, or its buffer is smaller than a message",
-			}
-		}
-		return cause.Words{
-			Seen:    "it has stopped acknowledging messages, so further ones wait",
-			Usually: "its program is blocked, or its buffer is smaller than a message" + WindowHint(f.DefaultWindow),
-		}
+		return f.stallWords()
 	case CannotSubscribe:
 		if f.Topic == "" {
 			return cause.Words{Seen: "the broker has refused a subscription: " + f.Reason()}
@@ -43,6 +34,26 @@ func (f *Finding) Words() cause.Words {
 		return cause.Words{Seen: "it has lost " + f.Counted("message") + ": " + f.Reason(), Usually: f.usualDrop()}
 	}
 	return f.connectionWords()
+}
+
+func (f *Finding) stallWords() cause.Words {
+	switch {
+	case f.FallsBehind():
+		return cause.Words{
+			Seen: "it is falling behind: " + phrase.Plural(f.Waiting, "message is", "messages are") +
+				" waiting, and the oldest is " + f.WaitingFor.String() + " old",
+			Usually: "messages arrive faster than the client acknowledges them" + WindowHint(f.DefaultWindow),
+		}
+	case f.NeverAcknowledged:
+		return cause.Words{
+			Seen:    "it has not acknowledged any message on this connection",
+			Usually: "its program does not read or acknowledge messages, or its buffer is smaller than a message",
+		}
+	}
+	return cause.Words{
+		Seen:    "it has stopped acknowledging messages, so further ones wait",
+		Usually: "its program is blocked, or its buffer is smaller than a message" + WindowHint(f.DefaultWindow),
+	}
 }
 
 // WindowHint returns the end of a hint about a full window. The argument is the window that limits.default_inflight has
@@ -133,6 +144,8 @@ func (f *Finding) Title(devices int) string {
 		return choose("is", "are") + " offline"
 	case f.Trouble == IsMissing:
 		return choose("is", "are") + " missing"
+	case f.FallsBehind():
+		return choose("is", "are") + " falling behind"
 	case f.Trouble == IsStalled:
 		return choose("does", "do") + " not acknowledge messages"
 	case f.Trouble == CannotSubscribe:

@@ -6,7 +6,8 @@ import (
 )
 
 // This file decides how long a TLS handshake may take while the server is overloaded. A microcontroller that needs
-// seconds for its answer looks exactly like a connection that has stalled, so the limits follow what recent clients did.
+// seconds for its answer looks exactly like a connection that has stalled, so the limits follow what recent clients
+// did.
 
 // sampleEvery says how many handshakes there are for each one that gets the whole connect timeout in any case. Without
 // those, a short grace period would hide the slow devices that need a longer one.

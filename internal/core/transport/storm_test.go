@@ -175,7 +175,8 @@ func TestAStormWastesFewSignatures(t *testing.T) {
 	}{
 		{"slow signer", Options{}, 25 * time.Millisecond, device{3 * second, 10 * second}, 5},
 		{"few slots", Options{MaxHandshakes: 50}, time.Millisecond, device{3 * second, 10 * second}, 5},
-		{"few pending connections", Options{MaxConnecting: 400, MaxHandshakes: 100_000}, 25 * time.Millisecond, device{3 * second, 10 * second}, 5},
+		{"few pending connections", Options{MaxConnecting: 400, MaxHandshakes: 100_000}, 25 * time.Millisecond,
+			device{3 * second, 10 * second}, 5},
 		{"very slow devices", Options{MaxHandshakes: 100}, time.Millisecond, device{8 * second, 30 * second}, 30},
 		{"impatient devices", Options{ConnectTimeout: time.Minute}, 25 * time.Millisecond, device{second / 2, 3 * second}, 30},
 	} {
