@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -30,6 +31,8 @@ type hook struct {
 	began time.Time
 	sent  []string
 
+	latency atomic.Int64 // the time.Duration that each answer takes
+
 	// Guarded by world.mu.
 	accepted []string
 	requests int
@@ -43,6 +46,7 @@ func withHook(t *testing.T, keys string, answer status, test func(*hook)) {
 		h := &hook{world: w, node: w.newBroker(broker.Options{}), began: time.Now()}
 		url := w.serveHandler(func(out http.ResponseWriter, r *http.Request) {
 			body, _ := io.ReadAll(r.Body)
+			time.Sleep(time.Duration(h.latency.Load()))
 			w.mu.Lock()
 			defer w.mu.Unlock()
 			h.requests++
@@ -94,6 +98,16 @@ func (h *hook) expectInOrder(prefix string) {
 	want := slices.DeleteFunc(slices.Clone(h.sent), isOther)
 	if !slices.Equal(got, want) {
 		h.t.Errorf("got %d messages %v, want %d in order; %d are set aside", len(got), got, len(want), h.set.Statuses()[0].Rejected)
+	}
+}
+
+// expectAllDelivered checks that the server has accepted each message once, in any order.
+func (h *hook) expectAllDelivered() {
+	h.t.Helper()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if !slices.Equal(slices.Sorted(slices.Values(h.accepted)), slices.Sorted(slices.Values(h.sent))) {
+		h.t.Errorf("got %v, want %v; %d are rejected", h.accepted, h.sent, h.set.Statuses()[0].Rejected)
 	}
 }
 
@@ -158,33 +172,64 @@ func TestBackendRestartsBesideAnExhaustedURL(t *testing.T) {
 	})
 }
 
+// TestOneRequestInNinetySeconds has a slow server, so that a permit can arrive between two requests of a round.
 func TestOneRequestInNinetySeconds(t *testing.T) {
 	for name, x := range map[string]struct {
 		keys     string
 		devices  []string
 		requests int
+		runs     int // the pauses are random
 	}{
-		"one URL":     {oneURL, []string{"a", "b"}, 250},
-		"one device":  {urlPerDevice, []string{"a", "a"}, 250},
-		"two devices": {urlPerDevice, []string{"a", "b"}, 300},
+		"one URL":     {oneURL, []string{"a", "b"}, 250, 1},
+		"one device":  {urlPerDevice, []string{"a", "a"}, 250, 1},
+		"two devices": {urlPerDevice, []string{"a", "b"}, 300, 1},
+		"ten devices": {urlPerDevice, strings.Split("abcdefghij", ""), 300, 10},
 	} {
-		t.Run(name, func(t *testing.T) {
-			var last time.Time
-			withHook(t, x.keys, func(*hook, string, string) int {
-				if time.Since(last) < 90*time.Second {
-					return http.StatusTooManyRequests
-				}
-				last = time.Now()
-				return http.StatusOK
-			}, func(h *hook) {
-				h.stream(5, x.devices...)
-				time.Sleep(20 * time.Minute)
-				h.expectInOrder("")
-				if h.requests > x.requests {
-					h.t.Errorf("got %d requests, want at most %d", h.requests, x.requests)
-				}
+		for range x.runs {
+			t.Run(name, func(t *testing.T) {
+				var last time.Time
+				withHook(t, x.keys, func(*hook, string, string) int {
+					if time.Since(last) < 90*time.Second {
+						return http.StatusTooManyRequests
+					}
+					last = time.Now()
+					return http.StatusOK
+				}, func(h *hook) {
+					h.latency.Store(int64(time.Second))
+					h.stream(10/len(x.devices), x.devices...)
+					time.Sleep(20 * time.Minute)
+					h.expectAllDelivered()
+					if x.keys == oneURL || x.devices[0] == x.devices[1] { // a test message for another URL may overtake
+						h.expectInOrder("")
+					}
+					if h.requests > x.requests {
+						h.t.Errorf("got %d requests, want at most %d", h.requests, x.requests)
+					}
+				})
 			})
-		})
+		}
+	}
+}
+
+// TestPermitArrivesDuringARound has a rate limit that lets one request through after the minute's wait. Whichever
+// request that is, it does not show that the other messages are at fault.
+func TestPermitArrivesDuringARound(t *testing.T) {
+	for _, code := range []int{429, 503} {
+		for permitted := 1; permitted <= 8; permitted++ {
+			t.Run(fmt.Sprintf("%d request %d", code, permitted), func(t *testing.T) {
+				late := 0
+				withHook(t, urlPerDevice, func(h *hook, _, _ string) int {
+					if !h.between(0, time.Minute) {
+						late++
+					}
+					return failsIf(late != permitted && h.between(0, 4*time.Minute), code)
+				}, func(h *hook) {
+					h.stream(1, "a", "b", "c", "d", "e", "f")
+					time.Sleep(6 * time.Minute)
+					h.expectAllDelivered()
+				})
+			})
+		}
 	}
 }
 

@@ -244,7 +244,8 @@ func (w *webhook) requestEach(ctx context.Context, q *forward.Queue, all []*reco
 // mayContinueAfter reports whether err is a refusal that may concern only this request, so that the next request can
 // follow at once.
 func mayContinueAfter(ctx context.Context, q *forward.Queue, err error) bool {
-	return forward.IsRefusal(err) && !q.WaitsAfter(err) && retry.Requested(err) == 0 && ctx.Err() == nil
+	hasRetryAfter := retry.Requested(err) > overloadPause
+	return forward.IsRefusal(err) && !q.WaitsAfter(err) && !hasRetryAfter && ctx.Err() == nil
 }
 
 // target returns a hash of the URLs of the records, or 0 if the URL has no placeholder.

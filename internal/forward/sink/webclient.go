@@ -93,6 +93,10 @@ func newWebClient(p secret.Place, c webTLS, header map[string]string, hints map[
 
 func (p *webClient) close() { p.client.CloseIdleConnections() }
 
+// overloadPause stands in for a missing Retry-After in an answer with the status 429 or 503. It limits a round to one
+// test message. Among many, one would get the next permit of a rate limit, and the others would seem to be at fault.
+const overloadPause = forward.FirstPause
+
 // post sends a POST request, and returns the header of the answer. key is its Idempotency-Key, or "".
 // Errors reveal only the host of the URL.
 func (p *webClient) post(ctx context.Context, to, contentType, key string, body []byte) (http.Header, error) {
@@ -124,7 +128,11 @@ func (p *webClient) post(ctx context.Context, to, contentType, key string, body 
 	}
 	text = strings.TrimSuffix(text, ": ")
 	if a.RetryAfter == 0 && !isAboutMessage(a.Code) {
-		return nil, forward.Transient(fault.New(text, hint), strconv.Itoa(a.Code))
+		err = fault.New(text, hint)
+		if a.Code == http.StatusTooManyRequests || a.Code == http.StatusServiceUnavailable {
+			err = retry.After(err, overloadPause)
+		}
+		return nil, forward.Transient(err, strconv.Itoa(a.Code))
 	}
 	return nil, forward.Refusal(retry.After(fault.New(text, hint), a.RetryAfter))
 }
