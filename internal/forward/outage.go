@@ -40,7 +40,11 @@ func IsRateLimit(err error) bool {
 
 // WaitsAfter reports whether all messages will wait in order if the current write fails with err. Only the write
 // function of Batches may call it.
-func (q *Queue) WaitsAfter(err error) bool { return q.batching.outages.waitLeft(err, time.Now()) > 0 }
+func (q *Queue) WaitsAfter(err error) bool {
+	// With a short MaxAge, the wait would cost the messages that the error does not concern.
+	wouldExpire := q.spec.MaxAge > 0 && q.spec.MaxAge < 2*outageWait
+	return !wouldExpire && q.batching.outages.waitLeft(err, time.Now()) > 0
+}
 
 // outages holds the Transient errors that have not passed yet, by their codes.
 type outages map[string]outage

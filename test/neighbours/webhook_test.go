@@ -233,6 +233,17 @@ func TestPermitArrivesDuringARound(t *testing.T) {
 	}
 }
 
+// TestShortMaxAgeSparesOtherDevices has messages that would not survive the minute's wait.
+func TestShortMaxAgeSparesOtherDevices(t *testing.T) {
+	withHook(t, "max_age: 30s, "+urlPerDevice, func(_ *hook, device, _ string) int {
+		return failsIf(device == "b", http.StatusInternalServerError)
+	}, func(h *hook) {
+		h.stream(120, "b", "a")
+		time.Sleep(time.Minute)
+		h.expectInOrder("a")
+	})
+}
+
 func TestRateLimitThatAnswers403(t *testing.T) {
 	inWorld(t, Neighbour{Limit: http.StatusForbidden}, sinkWith(oneURL))
 }
