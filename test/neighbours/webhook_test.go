@@ -244,6 +244,19 @@ func TestShortMaxAgeSparesOtherDevices(t *testing.T) {
 	})
 }
 
+// TestOutageExpires has an outage that no successful retry ends, because its message moves to the dead-letter queue. A
+// later outage with the same status must get its own wait.
+func TestOutageExpires(t *testing.T) {
+	withHook(t, urlPerDevice, func(h *hook, device, _ string) int {
+		isRestarting := device == "b" && h.between(10*time.Minute, 10*time.Minute+30*time.Second)
+		return failsIf(device == "c" || isRestarting, http.StatusBadGateway)
+	}, func(h *hook) {
+		h.publish("c", "c")
+		h.stream(12*60, "a", "b")
+		h.expectInOrder("b")
+	})
+}
+
 func TestRateLimitThatAnswers403(t *testing.T) {
 	inWorld(t, Neighbour{Limit: http.StatusForbidden}, sinkWith(oneURL))
 }
