@@ -221,6 +221,7 @@ func (l *Link) serve(ctx context.Context, server dial.Target) (useful bool, err 
 	in.refused.all = paired.refused
 	l.doubt.begin(out)
 	err = exchange(ctx, out, in)
+	l.echoes.endConnection()
 	return l.doubt.end(out, err) || out.flowed || in.flowed, l.explainHangUp(out, err)
 }
 

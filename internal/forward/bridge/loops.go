@@ -70,6 +70,7 @@ type echoes struct {
 	sent  map[uint64][]time.Duration // by hash: the value of clock when each message was sent
 	count int                        // of the entries in sent
 	clock time.Duration              // see expire
+	stall time.Duration              // how long the clock has been stopped
 }
 
 // expect records an outgoing message with the hash h.
@@ -116,8 +117,10 @@ func (f *flow) isStalled() bool {
 // whatever delays the acknowledgements also delays the echoes.
 func (e *echoes) expire(elapsed time.Duration, isStalled bool) {
 	if isStalled && e.count <= maxEchoes {
+		e.stall += elapsed
 		return
 	}
+	e.stall = 0
 	e.clock += elapsed
 	for h, sent := range e.sent {
 		for i := 0; i < len(sent) && e.clock-sent[i] > loopWindow; i++ {
@@ -125,6 +128,10 @@ func (e *echoes) expire(elapsed time.Duration, isStalled bool) {
 		}
 	}
 }
+
+// endConnection advances the clock by the stall in which a connection has ended. The network was down rather than slow,
+// so the echoes will not come, and waiting for them would hide real messages.
+func (e *echoes) endConnection() { e.expire(e.stall, false) }
 
 // repeats counts identical messages, to detect a loop on connections without loop marks.
 type repeats struct {
