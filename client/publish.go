@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/myelin-mqtt/myelin/internal/core/qos"
+	"github.com/myelin-mqtt/myelin/internal/dial/quirk"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -370,25 +371,17 @@ func (c *Client) complete(seq uint64, r Receipt, err error) {
 
 // onAck processes a PUBACK, PUBREC or PUBCOMP; mu is held.
 func (c *Client) onAck(conn *connection, t packet.Type, b []byte, hdr int) error {
-	id, code, err := packet.ParseAck(b, hdr, conn.version)
+	r, err := parseReceipt(b, hdr, conn.version)
 	if err != nil {
 		return err
-	}
-	r := Receipt{Code: code, PacketID: id}
-	if code != packet.Success && len(b) > hdr+3 {
-		var a packet.Ack
-		if err := a.Parse(b, hdr, conn.version); err != nil {
-			return err
-		}
-		r.Reason = a.ReasonString
 	}
 	if t == packet.PUBREC {
 		c.onPubrec(conn, r)
 		return nil
 	}
-	x, ok := c.snd.Ack(t, id)
+	x, ok := c.snd.Ack(t, r.PacketID)
 	if !ok {
-		c.log.Debug("acknowledgement for an unknown message", "packet", t, "id", id)
+		c.log.Debug("acknowledgement for an unknown message", "packet", t, "id", r.PacketID)
 		return nil
 	}
 	if x.Msg != nil { // otherwise it was recycled after the PUBREC
@@ -397,6 +390,26 @@ func (c *Client) onAck(conn *connection, t packet.Type, b []byte, hdr int) error
 	}
 	c.acknowledged(x.LSN, r, t)
 	return nil
+}
+
+// parseReceipt decodes a PUBACK, PUBREC or PUBCOMP.
+func parseReceipt(b []byte, hdr int, v packet.Version) (Receipt, error) {
+	id, code, err := packet.ParseAck(b, hdr, v)
+	if err != nil {
+		if a := quirk.Ack(b, hdr, v); a != nil {
+			return Receipt{Code: a.Code, PacketID: a.ID, Reason: a.ReasonString}, nil
+		}
+		return Receipt{}, err
+	}
+	r := Receipt{Code: code, PacketID: id}
+	if code != packet.Success && len(b) > hdr+3 {
+		var a packet.Ack
+		if err := a.Parse(b, hdr, v); err != nil {
+			return Receipt{}, err
+		}
+		r.Reason = a.ReasonString
+	}
+	return r, nil
 }
 
 func (c *Client) acknowledged(seq uint64, r Receipt, t packet.Type) {

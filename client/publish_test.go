@@ -1,6 +1,7 @@
 package client_test
 
 import (
+	"errors"
 	"testing"
 	"testing/synctest"
 
@@ -29,4 +30,31 @@ func TestDefaultWindow(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestMosquittoSizeLimit checks that a reason code that the standard does not allow here fails only its message.
+func TestMosquittoSizeLimit(t *testing.T) {
+	for q, kind := range map[packet.QoS]packet.Type{1: packet.PUBACK, 2: packet.PUBREC} {
+		err := publishWithAnswer(t, q, packet.Ack{Kind: kind, Code: packet.PacketTooLarge})
+		if e, ok := errors.AsType[*client.ReasonError](err); !ok || e.Code != packet.PacketTooLarge {
+			t.Errorf("%v: got %v, want %v", kind, err, packet.PacketTooLarge)
+		}
+	}
+}
+
+// publishWithAnswer publishes a message to a server that answers with a, and returns the result.
+func publishWithAnswer(t *testing.T, q packet.QoS, a packet.Ack) error {
+	result := errors.New("no result")
+	synctest.Test(t, func(t *testing.T) {
+		_, c, p := connectToFake(t, client.Options{}, packet.Connack{})
+		defer c.Close()
+		done := func(_ client.Receipt, err error) { result = err }
+		if err := c.PublishAsync(t.Context(), &client.Message{Topic: "x", QoS: q}, done); err != nil {
+			t.Fatal(err)
+		}
+		a.ID = expect[*packet.Publish](p).ID
+		p.send(&a)
+		synctest.Wait()
+	})
+	return result
 }

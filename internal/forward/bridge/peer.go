@@ -3,7 +3,6 @@ package bridge
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/uplink"
+	"github.com/myelin-mqtt/myelin/internal/dial/quirk"
 	"github.com/myelin-mqtt/myelin/internal/forward"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -207,14 +207,9 @@ func parse(b []byte, v packet.Version, maxPacket int) (packets []forward.Packet,
 		if n == 0 || err != nil {
 			return packets, b, err
 		}
-		p, _, err := packet.Parse(b, maxPacket, v)
+		p, _, err := quirk.Parse(b, maxPacket, v)
 		t := packet.FrameType(b)
-		isAckWithCode := (t == packet.PUBACK || t == packet.PUBREC) && n > header+2
-		if isAckWithCode && packet.Reason(b[header+2]) == packet.PacketTooLarge {
-			// Mosquitto sends this code, although the standard does not allow it here.
-			p = &packet.Ack{Kind: t, ID: binary.BigEndian.Uint16(b[header:]), Code: packet.PacketTooLarge}
-			err = nil
-		} else if t == packet.CONNACK && v == packet.V5 && n == header+2 { // from a broker that does not know 5.0
+		if t == packet.CONNACK && v == packet.V5 && n == header+2 { // from a broker that does not know 5.0
 			if p, _, err = packet.Parse(b, maxPacket, packet.V311); err != nil || !p.(*packet.Connack).Code.Failed() {
 				p = &packet.Connack{Code: max(packet.Reason(b[header+1]), packet.UnsupportedProtocolVersion)}
 				err = nil
