@@ -58,3 +58,10 @@ func publishWithAnswer(t *testing.T, q packet.QoS, a packet.Ack) error {
 	})
 	return result
 }
+
+func TestMochiPuback(t *testing.T) {
+	a := packet.Ack{Kind: packet.PUBACK, Code: 0x01, User: []packet.UserProperty{{Key: "k", Value: "v"}}}
+	if err := publishWithAnswer(t, 1, a); err != nil {
+		t.Errorf("got %v, want success", err)
+	}
+}

@@ -1,5 +1,5 @@
-// Package quirk decodes the acknowledgements with which widely used brokers violate the standard. The client and
-// bridges tolerate them. The broker and the commands that check conformance use package packet alone.
+// Package quirk decodes the acknowledgements with which widely used brokers violate the standard. The client, bridges
+// and probes tolerate them. The broker and the commands that check conformance use package packet alone.
 package quirk
 
 import (
@@ -48,6 +48,8 @@ func meaning(t packet.Type, code packet.Reason) (packet.Reason, bool) {
 	switch {
 	case (t == packet.PUBACK || t == packet.PUBREC) && code == packet.PacketTooLarge: // Mosquitto's message_size_limit
 		return code, true
+	case t == packet.PUBACK && code == packet.GrantedQoS1: // mochi-mqtt, if the PUBACK has properties
+		return packet.Success, true
 	}
 	return 0, false
 }

@@ -20,6 +20,8 @@ func TestParse(t *testing.T) {
 		"no identifier":      {"\x40\x03\x00\x00\x95", packet.V5, false, 0},
 		"bad properties":     {"\x40\x04\x00\x07\x95\x09", packet.V5, false, 0},
 		"another code":       {"\x40\x03\x00\x07\x02", packet.V5, false, 0},
+		"mochi's PUBACK":     {"\x40\x0b\x00\x07\x01\x07\x26\x00\x01k\x00\x01v", packet.V5, true, packet.Success},
+		"PUBREC with 0x01":   {"\x50\x03\x00\x07\x01", packet.V5, false, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := []byte(x.bytes + "\xd0\x00") // a PINGRESP follows

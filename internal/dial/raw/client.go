@@ -35,6 +35,8 @@ type Client struct {
 	// MaxQoS is the maximum QoS that the server supports. NoRetain is set if it does not support retained messages.
 	MaxQoS   packet.QoS
 	NoRetain bool
+	// ToleratesQuirks accepts the violations of the standard that package quirk knows.
+	ToleratesQuirks bool
 	// Trace records the packets.
 	Trace Trace
 

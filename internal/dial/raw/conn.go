@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/dial/quirk"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -201,7 +202,11 @@ func (c *Conn) listen() {
 
 // parse returns the next packet in the buffer, or nil if it is incomplete.
 func (c *Conn) parse() (packet.Packet, error) {
-	p, n, err := packet.Parse(c.buf[c.off:], c.client.MaxPacket, c.Version)
+	parse := packet.Parse
+	if c.client.ToleratesQuirks {
+		parse = quirk.Parse
+	}
+	p, n, err := parse(c.buf[c.off:], c.client.MaxPacket, c.Version)
 	if err != nil {
 		c.client.Trace.note(c, false, c.read, bytes.Clone(c.buf[c.off:]))
 		return nil, fault("the server violated the protocol: %v", err)

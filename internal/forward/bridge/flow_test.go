@@ -54,6 +54,15 @@ func TestABrokerWithoutQoS2AndRetainedMessages(t *testing.T) {
 	}
 }
 
+func TestMochiPubackIsASuccess(t *testing.T) {
+	out, in := newFlows(t, packet.Connack{})
+	check(t, feed("\x32\x06\x00\x01t\x00\x07\x00", out, in))
+	check(t, feed("\x40\x0b\x00\x07\x01\x07\x26\x00\x01k\x00\x01v", in, out))
+	if got, want := string(out.from.unsent), "\x40\x02\x00\x07"; got != want {
+		t.Errorf("the local broker gets % x, want % x", got, want)
+	}
+}
+
 func TestATopicInLatin1GetsAHint(t *testing.T) {
 	out, in := newFlows(t, packet.Connack{})
 	ended := lost{feed("\x32\x08\x00\x03t\xfcr\x00\x07\x00", in, out), out.to}

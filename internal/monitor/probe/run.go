@@ -137,12 +137,13 @@ func (p *Probe) start(o Occasion) *Run {
 	r.placeholders = placeholders(r.Result, r.nonce)
 	clients := 0
 	r.client = &raw.Client{
-		Server:         p.target,
-		Net:            p.net,
-		ConnectTimeout: p.Timeout,
-		Version:        r.version,
-		Username:       p.username,
-		Password:       p.password,
+		Server:          p.target,
+		Net:             p.net,
+		ConnectTimeout:  p.Timeout,
+		Version:         r.version,
+		Username:        p.username,
+		Password:        p.password,
+		ToleratesQuirks: true,
 		NewID: func() string {
 			clients++
 			switch {
