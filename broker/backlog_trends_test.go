@@ -126,3 +126,29 @@ func TestAPauseLiftsTheDefaultWindow(t *testing.T) {
 		})
 	}
 }
+
+func TestSteadyPubrecsAreNoPause(t *testing.T) {
+	eachSite(t, []int{0}, func(t *testing.T, x *site) {
+		x.o.DefaultInflight = 3
+		x.start()
+		p := x.reader("slow", "", 0)
+		p.subscribe("jobs", 2)
+		for range 10 {
+			if err := x.nodes[0].Publish(t.Context(), Message{Topic: "jobs", QoS: 2}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		var ids []uint16
+		for range 3 {
+			ids = append(ids, expect[*packet.Publish](p).ID)
+		}
+		for _, id := range ids {
+			time.Sleep(time.Second)
+			p.send(&packet.Ack{Kind: packet.PUBREC, ID: id})
+			expect[*packet.Ack](p)
+		}
+		p.send(&packet.Ack{Kind: packet.PUBCOMP, ID: ids[0]})
+		expect[*packet.Publish](p)
+		p.quiet()
+	})
+}

@@ -21,8 +21,12 @@ func (c *conn) widenForBatches(w *worker) {
 	if s.marks.Load()&both != both || len(w.acks) == 0 {
 		return
 	}
-	fullSince, known := w.b.fullWindows.Load(s)
-	if !known || w.nowNano-fullSince.(*atomic.Int64).Load() < int64(batchPause) {
+	waitsSince, known := w.b.fullWindows.Load(s)
+	if !known {
+		return
+	}
+	pause := w.nowNano - waitsSince.(*atomic.Int64).Swap(w.nowNano) // a PUBREC ends a pause, although the window stays full
+	if pause < int64(batchPause) {
 		return
 	}
 	own := &w.opts.defaultQuota

@@ -214,23 +214,35 @@ func TestOneRequestInNinetySeconds(t *testing.T) {
 // TestPermitArrivesDuringARound has a rate limit that lets one request through after the minute's wait. Whichever
 // request that is, it does not show that the other messages are at fault.
 func TestPermitArrivesDuringARound(t *testing.T) {
-	for _, code := range []int{429, 503} {
-		for permitted := 1; permitted <= 8; permitted++ {
-			t.Run(fmt.Sprintf("%d request %d", code, permitted), func(t *testing.T) {
-				late := 0
-				withHook(t, urlPerDevice, func(h *hook, _, _ string) int {
-					if !h.between(0, time.Minute) {
-						late++
-					}
-					return failsIf(late != permitted && h.between(0, 4*time.Minute), code)
-				}, func(h *hook) {
-					h.stream(1, "a", "b", "c", "d", "e", "f")
-					time.Sleep(6 * time.Minute)
-					h.expectAllDelivered()
-				})
+	for permitted := 1; permitted <= 8; permitted++ {
+		t.Run(fmt.Sprint("request ", permitted), func(t *testing.T) {
+			late := 0
+			withHook(t, urlPerDevice, func(h *hook, _, _ string) int {
+				if !h.between(0, time.Minute) {
+					late++
+				}
+				return failsIf(late != permitted && h.between(0, 4*time.Minute), http.StatusTooManyRequests)
+			}, func(h *hook) {
+				h.stream(1, "a", "b", "c", "d", "e", "f")
+				time.Sleep(6 * time.Minute)
+				h.expectAllDelivered()
 			})
-		}
+		})
 	}
+}
+
+func TestSeveralMessagesInARowGet503(t *testing.T) {
+	withHook(t, oneURL, func(_ *hook, device, _ string) int {
+		return failsIf(device == "bad", http.StatusServiceUnavailable)
+	}, func(h *hook) {
+		h.stream(10, "a")
+		h.stream(8, "bad")
+		h.stream(100, "a")
+		if s := h.set.Statuses()[0]; s.Backlog > 5 {
+			h.t.Errorf("got %+v, want that the sink has caught up", s)
+		}
+		h.expectInOrder("a")
+	})
 }
 
 // TestShortMaxAgeSparesOtherDevices has messages that would not survive the minute's wait.

@@ -117,7 +117,7 @@ func (f *Finding) Particulars() string {
 		return "the last topic was " + quote(f.Topic)
 	case f.Trouble == HasAlarm || f.Trouble == MatchesRule:
 		return "the topic is " + quote(f.Topic)
-	case f.Trouble == IsStalled:
+	case f.Trouble == IsStalled && !f.FallsBehind():
 		return phrase.Plural(int(f.Count), "message is", "messages are") + " not acknowledged"
 	case f.User != "" && !strings.Contains(f.Cause.Text, f.Detail):
 		return "it gave the user name " + quote(f.User) + ": " + f.Detail

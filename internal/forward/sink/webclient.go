@@ -93,8 +93,9 @@ func newWebClient(p secret.Place, c webTLS, header map[string]string, hints map[
 
 func (p *webClient) close() { p.client.CloseIdleConnections() }
 
-// overloadPause stands in for a missing Retry-After in an answer with the status 429 or 503. It limits a round to one
-// test message. Among many, one would get the next permit of a rate limit, and the others would seem to be at fault.
+// overloadPause stands in for a missing Retry-After in an answer with the status 429. It limits a round to one test
+// message. Among many, one would get the next permit of a rate limit, and the others would seem to be at fault. A 503
+// may concern single messages, and a few of those in a row would then block the queue for minutes.
 const overloadPause = forward.FirstPause
 
 // post sends a POST request, and returns the header of the answer. key is its Idempotency-Key, or "".
@@ -129,7 +130,7 @@ func (p *webClient) post(ctx context.Context, to, contentType, key string, body 
 	text = strings.TrimSuffix(text, ": ")
 	if a.RetryAfter == 0 && !isAboutMessage(a.Code) {
 		err = fault.New(text, hint)
-		if a.Code == http.StatusTooManyRequests || a.Code == http.StatusServiceUnavailable {
+		if a.Code == http.StatusTooManyRequests {
 			err = retry.After(err, overloadPause)
 		}
 		return nil, forward.Transient(err, strconv.Itoa(a.Code))

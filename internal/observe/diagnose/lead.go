@@ -54,6 +54,9 @@ func (x *inquiry) retells(r *DeliveryReason, f *judge.Finding, name string) bool
 func joinReasons(f *judge.Finding, own, other DeliveryReason) DeliveryReason {
 	seen := f.Words().Seen
 	other.verdict = min(other.verdict, own.verdict)
+	if f.FallsBehind() { // the other hint is for a client that has stopped acknowledging
+		other.Hint = own.Hint
+	}
 	switch {
 	case f.Trouble != judge.IsUnstable:
 		other.Text = seen + "; " + strings.Replace(other.Text, ": "+seen, "", 1)
