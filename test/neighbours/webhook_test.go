@@ -232,14 +232,14 @@ func TestPermitArrivesDuringARound(t *testing.T) {
 }
 
 func TestSeveralMessagesInARowGet503(t *testing.T) {
-	withHook(t, oneURL, func(_ *hook, device, _ string) int {
-		return failsIf(device == "bad", http.StatusServiceUnavailable)
+	withHook(t, oneURL, func(_ *hook, _, body string) int {
+		return failsIf(strings.HasPrefix(body, "bad"), http.StatusServiceUnavailable)
 	}, func(h *hook) {
 		h.stream(10, "a")
 		h.stream(8, "bad")
 		h.stream(100, "a")
-		if s := h.set.Statuses()[0]; s.Backlog > 5 {
-			h.t.Errorf("got %+v, want that the sink has caught up", s)
+		if s := h.set.Statuses()[0]; s.Rejected != 8 {
+			h.t.Errorf("got %+v, want the 8 bad messages in the dead-letter queue", s)
 		}
 		h.expectInOrder("a")
 	})
