@@ -236,7 +236,7 @@ func TestSeveralMessagesInARowGet503(t *testing.T) {
 		return failsIf(strings.HasPrefix(body, "bad"), http.StatusServiceUnavailable)
 	}, func(h *hook) {
 		h.stream(10, "a")
-		h.stream(8, "bad")
+		h.stream(1, strings.Fields("bad1 bad2 bad3 bad4 bad5 bad6 bad7 bad8")...)
 		h.stream(100, "a")
 		if s := h.set.Statuses()[0]; s.Rejected != 8 {
 			h.t.Errorf("got %+v, want the 8 bad messages in the dead-letter queue", s)
