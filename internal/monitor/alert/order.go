@@ -42,13 +42,9 @@ func (m *Message) hazards() []probe.Match {
 	return slices.DeleteFunc(slices.Clone(m.Finding.Matches), func(x probe.Match) bool { return x.Hazard() == "" })
 }
 
-// valueID identifies the value that a match is about.
-type valueID struct{ topic, field, key string }
-
-func valueOf(x probe.Match) valueID { return valueID{x.Topic, x.Field, x.Key} }
-
+// indexOfValue returns the index of the match that is about the same value as x, on whichever topic, or -1.
 func indexOfValue(all []probe.Match, x probe.Match) int {
-	return slices.IndexFunc(all, func(y probe.Match) bool { return valueOf(x) == valueOf(y) })
+	return slices.IndexFunc(all, func(y probe.Match) bool { return x.Quantity() == y.Quantity() })
 }
 
 // ranked returns the last message for each key, the most important first. Each inherits the hazards that only the

@@ -55,6 +55,12 @@ func TestWordsForAPhone(t *testing.T) {
 	calm := withEnd(aboutValues(Resolved, hall), hall, "smoke is false")
 	repeated := aboutValues(Changed, hall)
 	repeated.knownHazards = []probe.Match{hall}
+	status := alarm("attic", "smoke:0.alarm")
+	status.Topic = "attic/status/smoke:0"
+	event := status
+	event.Topic = "attic/events/rpc"
+	moved := aboutValues(Changed, status)
+	moved.knownHazards = []probe.Match{status}
 	old := hall
 	old.Since = old.Since.AddDate(0, 0, -1)
 	zigbee := probe.Absence{Device: "zigbee", Seen: "closed without a DISCONNECT", Behind: 9, Detectors: 2}
@@ -83,6 +89,10 @@ func TestWordsForAPhone(t *testing.T) {
 		{[]Message{aboutWatch(Resolved, zigbee)}, "zigbee is online again", "It was offline for 21 min."},
 		{[]Message{aboutWatch(Resolved, zigbee), again}, "zigbee is offline", "Since 07:39 CET."},
 		{[]Message{repeated, calm}, "hall no longer reports smoke", "It lasted 6 min, until 07:55 CET."},
+		{
+			[]Message{moved, withEnd(aboutValues(Resolved, status), event, "smoke:0.alarm is false")},
+			"attic no longer reports smoke", "It lasted 6 min, until 07:55 CET.",
+		},
 		{append(deadPlugs(1), smoke, calm), "hall reported smoke", "It lasted 6 min, until 07:55 CET.\nAlso, plug-0 is offline."},
 		{[]Message{smoke, aboutValues(Changed, cellar)}, "cellar reports a leak", "Since 07:49 CET.\nAlso, hall reported smoke."},
 		{[]Message{withEnd(calm, hall, "it was forgotten")}, "hall may still report smoke", "It began at 07:49 CET.\nIt was forgotten."},
