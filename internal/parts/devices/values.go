@@ -95,6 +95,9 @@ type DeviceSeries struct {
 	older      string // the text of the oldest message so far
 	last       int64  // the time of the oldest message so far
 	interval   int    // the index in Points at which the oldest interval so far starts
+
+	staleAt    time.Time // a namesake that is updated after this supersedes it; zero if none can
+	superseded bool      // see markSuperseded
 }
 
 const (

@@ -29,6 +29,7 @@ func (a *API) shownValues(some ...*subject) []shown {
 	for i, found := range a.values.find(wanted...) {
 		x := some[i]
 		all[i] = shown{x.combine(found.Values, values), found.Incomplete}
+		a.setStaleTimes(x, all[i].series)
 		if x.source == fromDeclaration && len(all[i].series) > 0 { // nothing was selected for it
 			all[i].incomplete = ""
 		}
@@ -37,6 +38,28 @@ func (a *API) shownValues(some ...*subject) []shown {
 		}
 	}
 	return all
+}
+
+// setStaleTimes sets from when each value of a device can be superseded: after a day, or once the history has dropped
+// it. A value that a rule matches keeps its place.
+func (a *API) setStaleTimes(x *subject, all []DeviceSeries) {
+	limit := day
+	if keep := a.values.settings().Keep; keep > 0 {
+		limit = min(limit, keep)
+	}
+	isMatched := map[reading.Quantity]bool{}
+	if m := a.runningMonitor(); m != nil && x.matches() != nil {
+		for _, rule := range m.Rules() {
+			for _, match := range rule.Matches {
+				isMatched[match.Quantity()] = true
+			}
+		}
+	}
+	for i, s := range all {
+		if !isMatched[s.quantity()] {
+			all[i].staleAt = s.At.Add(limit)
+		}
+	}
 }
 
 // combine returns the device's declared values, and the others that it has sent.

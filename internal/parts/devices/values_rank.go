@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"time"
 )
 
 // These are well-known names of values in the messages of Tasmota, Shelly and zigbee2mqtt, in lower case.
@@ -93,14 +94,38 @@ func (e *entry) ranked(all []DeviceSeries) []DeviceSeries {
 			s.markOutdated(e.hasLeft())
 		}
 	}
+	markSuperseded(all)
 	distinguish(all)
 	slices.SortFunc(all, func(a, b DeviceSeries) int {
+		if a.rank == b.rank && a.superseded != b.superseded {
+			if a.superseded {
+				return 1
+			}
+			return -1
+		}
 		if a.entity != nil && b.entity != nil && a.rank == b.rank && a.Filter == b.Filter {
 			return cmp.Compare(a.Name, b.Name)
 		}
 		return cmp.Or(a.rank-b.rank, cmp.Compare(a.Filter, b.Filter), cmp.Compare(a.quantity().Field, b.quantity().Field))
 	})
 	return all
+}
+
+// markSuperseded marks what a replaced sensor or a former topic has left behind: a stale value whose namesake of the
+// same rank has been updated since. Detectors and low batteries keep their places.
+func markSuperseded(all []DeviceSeries) {
+	for _, same := range namesakes(all) {
+		newest := map[int]time.Time{} // by rank
+		for _, s := range same {
+			if s.At.After(newest[s.rank]) {
+				newest[s.rank] = s.At
+			}
+		}
+		for _, s := range same {
+			keepsPlace := s.isDetector || s.Low || s.staleAt.IsZero()
+			s.superseded = !keepsPlace && newest[s.rank].After(s.staleAt)
+		}
+	}
 }
 
 // best returns up to n of the ranked series. Housekeeping and settings appear only if there is nothing better. A low
