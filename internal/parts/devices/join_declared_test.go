@@ -1,0 +1,63 @@
+package devices
+
+import (
+	"fmt"
+	"net"
+	"testing"
+	"testing/synctest"
+
+	"github.com/myelin-mqtt/myelin/internal/core/judge"
+)
+
+// declareValue declares a value of a device on the topic radio/DEVICE/VALUE. Its availability is radio/status.
+func (h *ruledHome) declareValue(c net.Conn, component, device, value, options string) {
+	const config = `{"name": "%[2]s", "stat_t": "radio/%[1]s/%[2]s", "avty_t": "radio/status", "uniq_id": "%[1]s-%[2]s",
+		"dev": {"ids": "%[1]s", "name": "%[1]s"}%[3]s}`
+	h.publish(c, "homeassistant/"+component+"/"+device+"/"+value+"/config", fmt.Sprintf(config, device, value, options), true)
+	synctest.Wait()
+}
+
+func (h *ruledHome) expectState(device string, want judge.State) {
+	h.t.Helper()
+	r := h.roster()
+	i := r.watchedAs(device)
+	if i < 0 {
+		h.t.Fatalf("minute %d: %s is not listed, want it %v", h.minute, device, want)
+	}
+	if got := r.all[i].state; got != want {
+		h.t.Errorf("minute %d: %s is %v, want %v", h.minute, device, got, want)
+	}
+}
+
+func TestExpiredValuesOutweighAvailability(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		h := startRuledHome(t)
+		c := h.connect("radio", "radio/status")
+		h.clients["radio"] = c
+		h.publish(c, "radio/status", "online", true)
+		for _, device := range []string{"fridge", "hall", "window"} {
+			h.declareValue(c, "sensor", device, "battery", `, "exp_aft": 300`)
+			h.publish(c, "radio/"+device+"/battery", "90", true)
+		}
+		for device, options := range map[string]string{"hall": `, "off_dly": 5`, "bell": `, "off_dly": 5`, "window": ""} {
+			h.declareValue(c, "binary_sensor", device, "event", options)
+			h.publish(c, "radio/"+device+"/event", "ON", true)
+		}
+		h.pass(1)
+		h.mustStore(watchIn{Device: "fridge", Silent: "2m"})
+		h.pass(3)
+		h.expectState("declared:radio/fridge", judge.Online)
+		h.publish(c, "radio/hall/event", "ON", true)
+		h.pass(4)
+		h.expect("after its values have expired", "firing device declared:radio/fridge")
+		h.expectState("declared:radio/hall", judge.Online)
+		h.pass(2)
+		h.expectState("declared:radio/hall", judge.Heard)
+		h.expectState("declared:radio/bell", judge.Online)
+		h.expectState("declared:radio/window", judge.Online)
+		h.publish(c, "radio/fridge/battery", "89", true)
+		h.pass(1)
+		h.expectState("declared:radio/fridge", judge.Online)
+	})
+}
