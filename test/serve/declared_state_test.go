@@ -164,7 +164,7 @@ func TestConnectivityCountsBesideTheAvailabilityOfAGateway(t *testing.T) {
 	s.hasState("Pump", "declared:hub/Pump offline")
 }
 
-func TestRemovalClearsRetainedValuesButNoSharedAvailability(t *testing.T) {
+func TestRemovalClearsValuesButNoSharedAvailability(t *testing.T) {
 	s := startWithDevices(t, 1)
 	defer s.stop()
 	clears := func(device, topic string, want bool) {
@@ -174,6 +174,8 @@ func TestRemovalClearsRetainedValuesButNoSharedAvailability(t *testing.T) {
 	}
 	s.send(s.declarer(0, "esp"), "devices/esp/smoke", "ON", true)
 	clears("esp", "devices/esp/smoke", true)
+	s.send(s.declarer(0, "shelly"), "devices/shelly/water_leak", "ON", false)
+	clears("shelly", "devices/shelly/water_leak", true)
 	hub := s.declarer(0, "hub")
 	for _, name := range []string{"Pump", "Tank"} {
 		s.declare(hub, name, name, `"p": "sensor", "avty_t": "devices/hub/Pump"`)

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/observe/current"
 	"github.com/myelin-mqtt/myelin/internal/observe/declared"
 )
 
@@ -38,8 +39,16 @@ func (all *removal) run(text string, commands ...string) {
 	*all = append(*all, RemovalStep{text, commands})
 }
 
-// removalOf returns the steps that remove the device e, which d describes.
+// removalOf returns the steps that remove the device e, which d describes, and the devices behind it.
 func (a *API) removalOf(d *DeviceDetail, r *roster, e *entry) (all removal) {
+	removed := append([]*entry{e}, r.behind(e)...)
+	// The probes come first, because they would report the other steps.
+	if len(removed) == 1 {
+		all.run("Remove the probes that watch only this device.", d.probeRemovals()...)
+	} else {
+		commands := append(d.probeRemovals(), a.probeRemovals(r, removed[1:])...)
+		all.run("Remove the probes that watch only this gateway or a device behind it.", commands...)
+	}
 	switch {
 	case e.source == fromZigbee:
 		all.say("Remove it in zigbee2mqtt. Myelin follows the gateway's list of devices.")
@@ -48,19 +57,22 @@ func (a *API) removalOf(d *DeviceDetail, r *roster, e *entry) (all removal) {
 	case e.source != fromUser:
 		all.say("Turn it off, or it returns.")
 	}
-	if e.children() != nil && !e.group {
-		all.say("Remove the devices behind it, as their pages show.")
+	if g := e.asGateway(); g != nil && g.base != "" {
+		all.run("Delete its list of devices.", clearCommand(g.base+gatewayList))
 	}
-	all.run("Remove the probes that watch only this device.", d.probeRemovals()...)
-	all.run("Delete its discovery messages. This also removes it from Home Assistant.", each(r.discoveryTopics(e), clearCommand)...)
-	topics := a.ownTopics(r, e, d.Topic)
-	if e.source == fromUser {
-		topics = slices.DeleteFunc(topics, func(name string) bool { return retained(a.values.broker, name) == nil })
-		all.run("Delete its retained messages. Subscribers get an empty message.", each(topics, clearCommand)...)
+	var discovery []string
+	for _, x := range removed {
+		discovery = append(discovery, r.discoveryTopics(x)...)
+	}
+	all.run("Delete its discovery messages. This also removes it from Home Assistant.", each(discovery, clearCommand)...)
+	if e.source == fromUser { // first, so that it cannot send new values
 		all.run("Remove its user, with all its sessions and queued messages.", ctlCommand("user remove", e.name))
+	}
+	topics := a.ownTopics(r, removed, d.Topic)
+	all.run("Delete its last values and retained messages. Subscribers get an empty message.", each(topics, clearCommand)...)
+	if e.source == fromUser {
 		return all
 	}
-	all.run("Delete its last values and retained messages. Subscribers get an empty message.", each(topics, clearCommand)...)
 	if e.source == fromProbe && e.probe != nil && e.probe.device == "" {
 		all.run("Make the probe forget it.", ctlCommand("probe forget --device "+phrase.ShellWord(e.name), e.probe.Probe))
 	}
@@ -85,6 +97,38 @@ func (d *DeviceDetail) probeRemovals() (commands []string) {
 	return commands
 }
 
+// behind returns the devices behind a gateway.
+func (r *roster) behind(gateway *entry) (all []*entry) {
+	rows := gateway.children()
+	if g := gateway.asGateway(); g != nil && rows == nil { // it shares its user, so they are not listed below it
+		rows = g.detectors
+	}
+	for _, i := range rows {
+		if e := &r.all[i]; e.isBehindGateway() {
+			all = append(all, e)
+		}
+	}
+	return all
+}
+
+// probeRemovals returns the commands that remove the watches of some devices, and their own rules.
+func (a *API) probeRemovals(r *roster, some []*entry) (commands []string) {
+	stored := a.storedProbes()
+	isOwn := map[string]bool{}
+	for _, e := range some {
+		isOwn[e.id()] = true
+		if p, exists := stored[a.watchOf(r, e).Name]; exists {
+			commands = append(commands, ctlCommand("probe remove", p.Name))
+		}
+	}
+	for _, p := range a.storedRules() {
+		if p.Device != "" && isOwn[r.deviceOfRule(p)] {
+			commands = append(commands, ctlCommand("probe remove", p.Name))
+		}
+	}
+	return commands
+}
+
 // discoveryTopics returns the topics of the declarations of a device.
 func (r *roster) discoveryTopics(e *entry) (topics []string) {
 	if e.declared() == nil {
@@ -100,24 +144,35 @@ func (r *roster) discoveryTopics(e *entry) (topics []string) {
 	return topics
 }
 
-// ownTopics returns the topics with values of a device, except those that another device has declared too. heardOn is
-// the topic of its row.
-func (a *API) ownTopics(r *roster, e *entry, heardOn string) (topics []string) {
-	if a.values == nil || e.isAtOtherBroker() {
+// ownTopics returns the topics with values of a device and of those behind it, except the topics that another device
+// has declared too. heardOn is the topic of the first device's row.
+func (a *API) ownTopics(r *roster, some []*entry, heardOn string) (topics []string) {
+	if a.values == nil || some[0].isAtOtherBroker() {
 		return nil
 	}
-	if e.declared() != nil {
-		topics = slices.Clone(e.declared().topics)
+	var wanted []current.Selection
+	isOwn := map[string]bool{}
+	for _, e := range some {
+		isOwn[e.id()] = true
+		wanted = append(wanted, r.valueSubject(e, heardOn).selection())
+		if e.declared() != nil {
+			topics = append(topics, e.declared().topics...)
+		}
+		if e.source == fromZigbee && e.rare.hasAvailability {
+			topics = append(topics, e.rare.topic+availability)
+		}
 	}
-	for _, v := range a.values.find(r.valueSubject(e, heardOn).selection())[0].Values {
-		topics = append(topics, v.Topic)
+	for _, found := range a.values.find(wanted...) {
+		for _, v := range found.Values {
+			topics = append(topics, v.Topic)
+		}
 	}
 	isOfAnother := func(entity *declared.Entity) bool {
 		if entity.IsAvailability() {
 			return r.declarations.IsShared(entity)
 		}
 		i := r.declaredAt(entity.Field)
-		return i >= 0 && r.all[i].id() != e.id()
+		return i >= 0 && !isOwn[r.all[i].id()]
 	}
 	return slices.DeleteFunc(topics, func(name string) bool { return slices.ContainsFunc(r.declarations.On(name), isOfAnother) })
 }
