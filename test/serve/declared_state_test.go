@@ -13,6 +13,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/parts/devices"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 func (s *site) hasState(device, want string) {
@@ -128,6 +129,23 @@ func TestAvailabilityComesBeforeConnectivity(t *testing.T) {
 	s.hasState("Pump", "declared:hub/Pump offline")
 	s.send(hub, "devices/hub/Pump/status", "online", false)
 	s.hasState("Pump", "declared:hub/Pump online")
+}
+
+func TestValuesAfterALateWillShowThatAClientIsOnline(t *testing.T) {
+	s := startWithDevices(t, 1)
+	defer s.stop()
+	old := s.declarer(0, "hub")
+	s.declare(old, "1", "Boiler", `"p": "sensor", "name": "Pressure"`)
+	hub := s.dial(0, "hub", client.Options{ClientID: "restarted"})
+	connected := time.Now().Unix()
+	wait.Within(t, time.Minute, "the next second", func() bool { return time.Now().Unix() > connected })
+	s.send(old, "devices/hub/Boiler/status", "offline", true)
+	s.leave(old)
+	s.hasState("hub", "user:hub offline")
+	answers(s, "device", values{"device": "hub"}, "online", func(d devices.DeviceDetail) string {
+		s.send(hub, "devices/hub/Boiler", "1.3", false)
+		return d.State
+	})
 }
 
 func TestAClientThatReportsValuesIsOnline(t *testing.T) {
