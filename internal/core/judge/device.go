@@ -1,6 +1,7 @@
 package judge
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -67,6 +68,9 @@ type Facts struct {
 
 	GatewayDown bool // it is a gateway, and has been offline for too long
 	Detectors   int  // behind it
+
+	DetectorDown bool   // it is a watched detector, and has been offline for too long
+	OfflineHint  string // replaces the usual cause if its gateway says that it is offline
 }
 
 // Verdict is the state of a device, and its cause.
@@ -96,7 +100,7 @@ func Device(f *Facts, now time.Time) Verdict {
 	} else { // it has stopped trying
 		v.Refusal = nil
 	}
-	if f.Missed || f.GatewayDown || (f.Overdue && f.Told != Online) {
+	if f.Missed || f.GatewayDown || f.DetectorDown || (f.Overdue && f.Told != Online) {
 		v.addAbsence(f)
 	}
 	if len(v.Findings) > 0 {
@@ -106,7 +110,7 @@ func Device(f *Facts, now time.Time) Verdict {
 	return v
 }
 
-// addAbsence adds the finding for a device that a watch or a probe misses, or for a gateway that is down.
+// addAbsence adds the finding for a device that a watch or a probe misses, or for a gateway or a detector that is down.
 func (v *Verdict) addAbsence(f *Facts) {
 	if (f.Told == Online || f.Told == Unknown) && !f.CutOff {
 		v.State = Silent
@@ -174,10 +178,13 @@ func (v Verdict) describe(f *Facts) (state string, rest cause.Words) {
 	case f.IsOwnGateway:
 		rest.Seen = "it is connected, but says that it is unavailable"
 		rest.Usually = "its program cannot reach the sensor or appliance that it reads"
+		if f.Detectors > 0 {
+			rest.Usually = "its radio has failed or is unplugged"
+		}
 		return "", rest
 	case f.BehindGateway:
 		rest.Seen = "its gateway says that it is offline"
-		rest.Usually = "it has no power, or is out of the range of the gateway"
+		rest.Usually = cmp.Or(f.OfflineHint, "it has no power, or is out of the range of the gateway")
 		return "", rest
 	case f.AtItsHost != nil:
 		rest = f.AtItsHost.Words()

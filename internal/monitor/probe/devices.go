@@ -53,13 +53,14 @@ type device struct {
 	Value    *observation  `json:"value,omitempty"`    // only in the table of a rule
 	Told     told          `json:"told,omitzero"`      // only in the table of a watch
 
-	named   bool         // listed in the configuration
-	fresh   bool         // sent a message on the current connection
-	seen    bool         // any message arrived on the current connection; in a watch, Told is from this node
-	gaps    [7]uint32    // last intervals between messages in ms, oldest first; 0 if unknown
-	unclear bool         // its state message was not understood
-	step    uint8        // see noteAbsence
-	stored  durableState // as last written to the file
+	named   bool          // listed in the configuration
+	fresh   bool          // sent a message on the current connection
+	seen    bool          // any message arrived on the current connection; in a watch, Told is from this node
+	gaps    [7]uint32     // last intervals between messages in ms, oldest first; 0 if unknown
+	unclear bool          // its state message was not understood
+	step    uint8         // see noteAbsence
+	sighted time.Duration // listening time of the last run of a watch; 0 before the first
+	stored  durableState  // as last written to the file
 }
 
 // clone returns a copy that shares no memory with d.

@@ -31,6 +31,7 @@ type Sighting struct {
 	OnlySilent  bool      // neither a connection nor a gateway says that it is offline
 	Unlisted    bool      // the list of devices does not have it
 	Retired     bool      // it is no longer expected, so its absence does not count
+	Paused      bool      // its state cannot be known now, so an absence neither begins, grows nor ends
 	Seen, Hint  string
 	Behind      int // the devices behind a gateway
 	Detectors   int // those of them that detect a hazard
@@ -64,14 +65,22 @@ func watch(ctx context.Context, r *Run) error {
 	t.since = cmp.Or(t.since, r.created) // the broker has watched the device before the first run
 	d := t.watched(r.oneDevice, now)
 	d.recallAvailability(&x)
-	t.noteSighting(r.oneDevice, d, &x, now)
+	switch {
+	case !x.Paused:
+		t.noteSighting(r.oneDevice, d, &x, now)
+	case d.Away == 0:
+		d.Listened = t.time(now)
+	default:
+		d.Listened += t.time(now) - cmp.Or(d.sighted, t.time(now))
+	}
+	d.sighted = t.time(now)
 	if x.Retired {
 		r.Result.DeviceRetired = true
 		d.Reported = false
 		d.Listened = t.time(now)
 	}
 	gone := t.time(now) - d.Listened - now.Sub(cmp.Or(x.At, now))
-	if !x.Present && !x.Covered && gone > r.Silent {
+	if !x.Present && !x.Covered && !x.Paused && gone > r.Silent {
 		d.Reported = true
 	}
 	t.noteAbsence(d, t.time(now)-d.Listened, r.Silent, now)

@@ -140,7 +140,7 @@ func (all Values) Online(x *Index, entities []*Entity) State {
 	hasOwn := false
 	for _, e := range entities {
 		hasOwn = hasOwn || slices.ContainsFunc(e.Availability, isOwn)
-		if e.isLink() {
+		if e.IsLink() {
 			links = append(links, all.state(e))
 		}
 	}
@@ -150,7 +150,8 @@ func (all Values) Online(x *Index, entities []*Entity) State {
 	return combine(append(links, all.AnyAvailable(entities)), Off)
 }
 
-func (e *Entity) isLink() bool { return e.Component == "binary_sensor" && e.Class == "connectivity" }
+// IsLink reports whether the value says if its device is connected.
+func (e *Entity) IsLink() bool { return e.Component == "binary_sensor" && e.Class == "connectivity" }
 
 // SourcesOfState returns the fields of the values that Online reads.
 func SourcesOfState(entities []*Entity) map[string]bool {
@@ -159,7 +160,7 @@ func SourcesOfState(entities []*Entity) map[string]bool {
 		for _, source := range e.Availability {
 			fields[source.Field] = true
 		}
-		if e.isLink() {
+		if e.IsLink() {
 			fields[e.Field] = true
 		}
 	}

@@ -8,7 +8,7 @@ import (
 
 // How long a gateway may be offline.
 const (
-	gatewayGrace = 30 * time.Second // until it is a finding
+	offlineGrace = 30 * time.Second // until it is a finding; this also applies to a watched detector
 	restartLimit = 5 * time.Minute  // until its watch fails
 	runLimit     = 25 * time.Hour   // the same, if it connects for each run
 )
@@ -17,7 +17,10 @@ const (
 type gateway struct {
 	base      string  // the base topic of zigbee2mqtt, or ""
 	detectors []int32 // behind it
-	isDown    bool    // it has been offline for gatewayGrace
+	isDown    bool    // it has been offline for offlineGrace
+
+	isUnavailable  bool  // it is connected, but its shared availability makes its devices offline
+	availableSince int64 // when its shared availability last turned online, or 0
 }
 
 // asGateway returns nil for any other device.
@@ -26,6 +29,19 @@ func (e *entry) asGateway() *gateway {
 		return nil
 	}
 	return e.rare.asGateway
+}
+
+// gatewayOf returns the listed gateway of a device, or nil.
+func (r *roster) gatewayOf(e *entry) *entry {
+	switch {
+	case !e.isBehindGateway():
+		return nil
+	case e.parent != 0:
+		return &r.all[e.parent-1]
+	case e.rare.gatewayClient != 0:
+		return &r.all[e.rare.gatewayClient-1]
+	}
+	return nil
 }
 
 // ensureGateway makes device i a gateway.
@@ -42,10 +58,10 @@ func (r *roster) ensureGateway(i int32) *gateway {
 func (r *roster) markDownGateways(started time.Time) {
 	for _, i := range r.gateways {
 		e := &r.all[i]
-		if e.Connected || e.told != judge.Offline || e.isDisabled() || e.connectsForEachRun() {
+		if (e.Connected && !e.asGateway().isUnavailable) || e.told != judge.Offline || e.isDisabled() || e.connectsForEachRun() {
 			continue
 		}
-		e.asGateway().isDown = r.at.Sub(timeOf(max(e.Since, started.Unix()))) >= gatewayGrace
+		e.asGateway().isDown = r.at.Sub(timeOf(max(e.Since, started.Unix()))) >= offlineGrace
 	}
 }
 
@@ -68,6 +84,8 @@ func (r *roster) lastingAddresses(e *entry) []string {
 		return []string{e.rare.address}
 	case g == nil || (e.source != fromClient && e.source != fromUser):
 		return nil
+	case e.source == fromUser && g.base != "": // it is listed as a client while it shares its user
+		return []string{"gateway " + e.id(), prefix + g.base}
 	case e.source == fromUser:
 		return []string{"gateway " + e.id()}
 	case g.base != "":

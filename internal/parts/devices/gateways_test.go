@@ -124,7 +124,7 @@ func TestAllDetectorsComeWithWatches(t *testing.T) {
 		h.pass(2)
 		h.expectCauses("between two runs", "[]")
 		h.mustStore(watchIn{Device: "zigbee", All: "detectors"}, watchIn{All: "batteries"})
-		if got := h.api.unguarded(h.roster()); len(got) != 3 {
+		if got, _ := h.api.coverage(h.roster()); len(got) != 3 {
 			t.Errorf("got the unguarded gateways %v, want the three without a watch", got)
 		}
 		h.connectHub("running")
@@ -133,7 +133,7 @@ func TestAllDetectorsComeWithWatches(t *testing.T) {
 		h.expectWatch("zwave", restartLimit)
 		h.expectWatch("idle", runLimit)
 		h.expectWatch("running", runLimit)
-		if got := h.api.unguarded(h.roster()); got != nil {
+		if got, _ := h.api.coverage(h.roster()); got != nil {
 			t.Errorf("got the unguarded gateways %v, want none", got)
 		}
 		h.crash("zwave")

@@ -4,32 +4,28 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
-	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/observe/declared"
-	monitorpart "github.com/myelin-mqtt/myelin/internal/parts/monitor"
-	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
 // A rule for all detectors hears nothing from those whose gateway is offline, so it comes with watches on the gateways.
 
-// UnguardedGateway is a gateway or a device whose detectors raise no alert, or a gateway of detectors without a watch.
+// UnguardedGateway is a gateway or a device whose detectors raise no alert, or lack a watch, or a gateway of
+// detectors without a watch.
 type UnguardedGateway struct {
 	ID        string `json:"id"`
 	Name      string `json:"name"`
 	Detectors int    `json:"detectors" doc:"Its devices that can report smoke, gas, carbon monoxide or a leak."`
 }
 
-// unguarded returns the first few gateways and devices to which asking for all detectors would add an alert.
-func (a *API) unguarded(r *roster) (all []UnguardedGateway) {
-	if len(r.gateways)+len(r.detectors) == 0 || a.runningMonitor() == nil || a.monitor.Watchlist == nil {
-		return nil
-	}
-	rules := slices.DeleteFunc(a.storedRules(), func(p monitor.StoredProbe) bool { return !isForAll(p, probe.IsAlarm) })
+// unguarded returns the first few gateways and devices to which asking for all detectors would add an alert. rules are
+// those for all detectors. lacking counts the detectors that need a watch, by their gateway if that is listed.
+func (a *API) unguarded(r *roster, rules []monitor.StoredProbe, lacking map[*entry]int) (all []UnguardedGateway) {
 	stored := a.storedProbes()
 	for _, i := range slices.Concat(r.gateways, r.detectors) {
 		e := &r.all[i]
@@ -37,7 +33,7 @@ func (a *API) unguarded(r *roster) (all []UnguardedGateway) {
 		if len(all) == maxGateways {
 			break
 		}
-		if slices.ContainsFunc(rules, e.isInNetworkOf) && (g == nil || !a.lacksWatch(r, e, stored)) {
+		if lacking[e] == 0 && slices.ContainsFunc(rules, e.isInNetworkOf) && (g == nil || !a.lacksWatch(r, e, stored)) {
 			continue
 		}
 		x := UnguardedGateway{ID: e.id(), Name: e.name}
@@ -47,6 +43,7 @@ func (a *API) unguarded(r *roster) (all []UnguardedGateway) {
 		if e.declared() != nil && e.declared().hasDetector {
 			x.Detectors++
 		}
+		x.Detectors = max(x.Detectors, lacking[e])
 		if x.Detectors > 0 && !slices.Contains(all, x) {
 			all = append(all, x)
 		}
@@ -68,12 +65,16 @@ func (a *API) isRetiredGateway(id string) bool {
 	return isUser && (u == nil || u.Disabled) && a.storedProbes()[monitor.WatchPrefix+name].Address != ""
 }
 
+// isRetiredClient is isRetiredGateway for a gateway that shares a disabled user. limit is that of its watch.
+func (e *entry) isRetiredClient(limit time.Duration) bool {
+	return e.source == fromClient && e.asGateway() != nil && e.isDisabled() && isGatewayLimit(limit)
+}
+
+// isGatewayLimit reports whether watchGateways would store a watch with this limit.
+func isGatewayLimit(limit time.Duration) bool { return limit == restartLimit || limit == runLimit }
+
 // watchGateways stores the missing watches on the gateways of the detectors that a topic filter covers.
-func (a *API) watchGateways(ctx context.Context, s *api.Server, filter string) error {
-	r, err := a.roster(ctx, s, -1)
-	if err != nil {
-		return err
-	}
+func (a *API) watchGateways(ctx context.Context, r *roster, filter string) error {
 	stored := a.storedProbes()
 	for _, i := range r.gateways {
 		e := &r.all[i]
@@ -86,11 +87,8 @@ func (a *API) watchGateways(ctx context.Context, s *api.Server, filter string) e
 		if e.connectsForEachRun() || a.isInShortRun(r, e) {
 			p.Silent = runLimit.String()
 		}
-		_, err := a.monitor.StoreProbe(ctx, false, func() (monitorpart.ProbeParams, error) { return p, nil })
-		if err != nil && a.lacksWatch(r, e, a.storedProbes()) { // otherwise another request was first
-			problem := api.ProblemOf(err)
-			problem.Detail = "the rule is stored, but not the watch on the gateway " + fault.Quote(e.name) + ": " + problem.Detail
-			return problem
+		if err := a.addWatch(ctx, p, "gateway "+fault.Quote(e.name)); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -71,6 +71,12 @@ type rare struct {
 
 	address         string // identifies a device behind a gateway, whatever its name
 	hasAvailability bool   // its gateway says whether it is online
+	isDeadDetector  bool   // see markDeadDetectors
+
+	// These fields are only for Zigbee devices.
+	isUntracked      bool  // it is disabled in zigbee2mqtt, or its availability was imported
+	isGatewayRemoved bool  // the user of its gateway was removed
+	gatewayClient    int32 // as entry.parent, for a gateway that shares its user and so has no children
 
 	lastClient string // of its latest connection, if its session has another identifier
 
@@ -136,7 +142,7 @@ type roster struct {
 
 	declarations *declared.Index // nil without a broker
 	rowOf        map[*declared.Device]int32
-	detectors    []int32 // the devices that have declared one, and are not behind a listed gateway
+	detectors    []int32 // the known detectors that are not behind a listed gateway
 
 	summaries [2]func() summary // for ordinary callers, and for administrators
 	pages     pages
@@ -312,7 +318,9 @@ func (a *API) join(ctx context.Context, s *api.Server, reports []nodeReport, per
 	}
 	a.addMatches(ctx, r, s.Broker())
 	r.addRefusalsAtHosts()
+	r.applySharedAvailability(values)
 	r.markDownGateways(a.started)
+	r.markDeadDetectors(a.started)
 	for i := range r.all {
 		r.all[i].applyVerdict(r.at)
 	}

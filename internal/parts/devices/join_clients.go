@@ -24,7 +24,7 @@ func (a *API) addClients(r *roster, s *api.Server) (gateways map[string]*visit) 
 	gateways = map[string]*visit{}
 	size := hidden.Get(s.Broker()).CountSessions()
 	for _, v := range left {
-		if v.Gateway != "" && v.follows(gateways[v.Gateway]) {
+		if last := gateways[v.Gateway]; v.Gateway != "" && (last == nil || v.Began > last.Began) { // an old connection may end late
 			gateways[v.Gateway] = v
 		}
 		if v.Ended != 0 {
@@ -40,6 +40,7 @@ func (a *API) addClients(r *roster, s *api.Server) (gateways map[string]*visit) 
 	r.texts = make([]byte, 0, cap(r.all)*usualText)
 	j := clientJoin{roster: r, table: a.table, several: map[string][]int32{}, visits: map[int32]*visit{}}
 	j.probes = a.storedProbes()
+	j.lastOfGateway = gateways
 	isOwn := hidden.Get(s.Broker()).IsOwnClient
 	hidden.Get(s.Broker()).EachClient(func(c *snapshot.Client) {
 		if !isOwn(c.ID) {
@@ -79,6 +80,8 @@ type clientJoin struct {
 	probes  map[string]monitor.StoredProbe
 	several map[string][]int32 // the clients of the users that have more than one
 	visits  map[int32]*visit   // of the entries that have no session
+
+	lastOfGateway map[string]*visit // the last connection of each zigbee2mqtt, by base topic
 
 	unvisited []int32 // some absent sessions of stored users of which no connection is known
 }
@@ -187,6 +190,9 @@ func (j *clientJoin) settle(user string, some []int32) {
 		}
 		beside := i != latest && v.Ended-max(v.Began, latestFrom) >= longOverlap.Milliseconds()
 		_, isWatched := j.probes[monitor.WatchPrefix+"client:"+v.Client]
+		if v.Gateway != "" { // its watch follows it to a new client ID
+			isWatched = v == j.lastOfGateway[v.Gateway]
+		}
 		if isWatched || (j.staysListed(v) && (beside || sessions >= manySessions)) {
 			return false
 		}

@@ -19,6 +19,8 @@ type watcher struct {
 	limit  time.Duration // how long a device may be silent
 	local  bool          // it listens to this broker
 	device string        // the id of its device if it is a watch, or ""
+
+	isDetectorWatch bool
 }
 
 // runningMonitor returns the monitor, or nil.
@@ -69,6 +71,7 @@ func (a *API) addProbes(ctx context.Context, r *roster, b *broker.Broker) {
 		}
 		if of != w.Series {
 			w = &watcher{Series: of, limit: d.Limit, local: local[of.Probe], device: stored[of.Probe].Watches()}
+			w.isDetectorWatch = isDetectorWatch(stored[of.Probe])
 		}
 		all = append(all, hearing{w, d.Device, d.State, unixOf(d.Heard), unixOf(d.Since)})
 		return false

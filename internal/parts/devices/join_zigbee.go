@@ -75,24 +75,61 @@ func saysOnline(payload []byte) bool {
 // addZigbee adds the devices of each zigbee2mqtt gateway. gateways holds each gateway's last connection, by base topic.
 func (a *API) addZigbee(ctx context.Context, r *roster, b *broker.Broker, gateways map[string]*visit) {
 	for _, base := range a.updateZigbee(ctx, b, slices.Sorted(maps.Keys(gateways)), r.at) {
-		last := gateways[base]
-		sender := r.gateway(base, last)
+		n := r.networkOf(b, base, gateways[base])
 		first := len(r.all)
-		r.addNetwork(b, base, a.joined.zigbee[base], sender)
-		if sender < 0 && last != nil { // it shares its user, so its devices are not listed below it
-			sender = r.lookUp("client", last.Client)
+		r.addNetwork(b, n, a.joined.zigbee[base])
+		detectors := &r.detectors
+		if n.sender >= 0 {
+			g := r.ensureGateway(n.sender)
+			g.base = base
+			detectors = &g.detectors
 		}
-		if sender < 0 {
-			continue
-		}
-		g := r.ensureGateway(sender)
-		g.base = base
 		for i := first; i < len(r.all); i++ {
 			if r.all[i].isDetector() {
-				g.detectors = append(g.detectors, int32(i))
+				*detectors = append(*detectors, int32(i))
 			}
 		}
 	}
+}
+
+// network is what is known about the gateway of a Zigbee network.
+type network struct {
+	base      string
+	sender    int32 // the index of the gateway, or -1
+	isParent  bool  // its devices are listed below it, because it does not share its user
+	isRemoved bool  // its user was removed
+	reachable bool
+	lostAt    int64
+}
+
+// networkOf finds the gateway of a base topic. last is its most recent connection, or nil.
+func (r *roster) networkOf(b *broker.Broker, base string, last *visit) network {
+	n := network{base: base, sender: r.gateway(base, last), reachable: true}
+	if n.sender >= 0 {
+		n.isParent = true
+		n.reachable = r.all[n.sender].Connected
+		n.lostAt = r.all[n.sender].lastSeen
+		return n
+	}
+	state := retained(b, base+gatewayState)
+	if state != nil {
+		n.reachable = saysOnline(state.Message().Payload)
+		n.lostAt = state.Since.Unix()
+	}
+	if last == nil {
+		return n
+	}
+	n.sender = r.lookUp("client", last.Client)
+	hasReturned := state != nil && n.reachable && state.Since.UnixMilli() > last.Ended // through a bridge
+	switch {
+	case n.sender >= 0 && r.all[n.sender].Connected: // its state may be a late will
+		n.reachable = true
+	case n.sender < 0 && last.Ended != 0 && last.UserID != 0 && !hasReturned:
+		n.isRemoved = true
+		n.reachable = false
+		n.lostAt = last.Ended / 1000
+	}
+	return n
 }
 
 // updateZigbee reads the lists and the signs of life of the default base topic and the given ones. It returns the base
@@ -127,21 +164,14 @@ func (a *API) updateZigbee(ctx context.Context, b *broker.Broker, bases []string
 	return listed
 }
 
-// addNetwork adds the devices of one zigbee2mqtt gateway. gateway is the gateway's index in the roster, or -1.
-func (r *roster) addNetwork(b *broker.Broker, base string, z *zigbeeCache, gateway int32) {
-	reachable := true
-	var lostAt int64
-	if gateway >= 0 {
-		r.all[gateway].more().gateway = base
-		reachable = r.all[gateway].Connected
-		lostAt = r.all[gateway].lastSeen
-	} else if m := retained(b, base+gatewayState); m != nil {
-		reachable = saysOnline(m.Message().Payload)
-		lostAt = m.Since.Unix()
+// addNetwork adds the devices of one zigbee2mqtt gateway.
+func (r *roster) addNetwork(b *broker.Broker, of network, z *zigbeeCache) {
+	if of.isParent {
+		r.all[of.sender].more().gateway = of.base
 	}
 	for n, d := range z.devices {
-		e := entry{name: d.Name, source: fromZigbee, told: judge.Unknown, rare: &rare{topic: base + d.Name, cutOff: !reachable}}
-		if base != zigbeeBase { // two networks may have the same names
+		e := entry{name: d.Name, source: fromZigbee, told: judge.Unknown, rare: &rare{topic: of.base + d.Name, cutOff: !of.reachable}}
+		if of.base != zigbeeBase { // two networks may have the same names
 			e.name = e.rare.topic
 		}
 		if _, twice := r.others[e.id()]; twice {
@@ -152,10 +182,12 @@ func (r *roster) addNetwork(b *broker.Broker, base string, z *zigbeeCache, gatew
 		e.lastSeen = z.signs.heard(e.rare.topic)
 		m := retained(b, e.rare.topic+availability)
 		e.rare.hasAvailability = m != nil && !d.untracked
+		e.rare.isUntracked = d.Disabled || (m != nil && snapshot.IsImported(m))
+		e.rare.isGatewayRemoved = of.isRemoved
 		switch {
-		case !reachable:
-			e.Since = lostAt
-		case d.Disabled || !e.rare.hasAvailability || snapshot.IsImported(m):
+		case !of.reachable:
+			e.Since = of.lostAt
+		case !e.rare.hasAvailability || e.rare.isUntracked:
 		case saysOnline(m.Message().Payload):
 			e.told = judge.Online
 			e.Since = m.Since.Unix()
@@ -165,8 +197,10 @@ func (r *roster) addNetwork(b *broker.Broker, base string, z *zigbeeCache, gatew
 		}
 		i := r.add(e)
 		r.others[e.id()] = i
-		if gateway >= 0 {
-			r.adopt(gateway, i)
+		if of.isParent {
+			r.adopt(of.sender, i)
+		} else {
+			e.rare.gatewayClient = of.sender + 1
 		}
 	}
 }

@@ -46,8 +46,9 @@ type DeviceList struct {
 	Total  int          `json:"total" doc:"Number of rows of all pages, without children that follow their parents."`
 	Counts DeviceCounts `json:"counts" doc:"Of the selected devices, whatever show is."`
 	summary
-	Unguarded  []UnguardedGateway `json:"unguarded,omitempty" doc:"The gateways whose detectors have no rule, or that have detectors and no watch. Only for administrators."`
-	Incomplete string             `json:"incomplete,omitempty" doc:"Why something may be missing."`
+	Unguarded  []UnguardedGateway  `json:"unguarded,omitempty" doc:"The gateways whose detectors have no rule, or that lack a watch on themselves or on a detector. Only for administrators."`
+	Unwatched  []UnwatchedDetector `json:"unwatched,omitempty" doc:"The detectors with a rule whose death would raise no alert, even after asking for all detectors again; at most 100. Only for administrators."`
+	Incomplete string              `json:"incomplete,omitempty" doc:"Why something may be missing."`
 }
 
 // DeviceCounts counts devices by state.
@@ -206,7 +207,7 @@ func (a *API) list(ctx context.Context, s *api.Server, in *listIn) (DeviceList, 
 	}
 	a.describeWatched(watched)
 	if admin {
-		list.Unguarded = a.unguarded(r)
+		list.Unguarded, list.Unwatched = a.coverage(r)
 	}
 	if in.Values && s.Broker() != nil {
 		var why string

@@ -24,9 +24,8 @@ func (r *roster) setTiers(keep time.Duration, rules []monitor.StoredProbe) {
 		hasRule[r.deviceOfRule(p)] = true
 	}
 	mayComeLast := func(e *entry) bool {
-		isDetector := e.isDetector() || (e.declared() != nil && e.declared().hasDetector)
 		isWatched := e.probe != nil || (len(rules) > 0 && hasRule[e.id()])
-		return e.attention == judge.Fine && !isDetector && !isWatched
+		return e.attention == judge.Fine && !e.isKnownDetector() && !isWatched
 	}
 	offline := map[string][]int32{} // by user
 	for i := range r.all {

@@ -311,7 +311,8 @@ func TestAMatchGivesAttention(t *testing.T) {
 		unguarded := func() string {
 			r, err := h.api.roster(t.Context(), h.server, -1)
 			h.check(err)
-			return fmt.Sprint(h.api.unguarded(r))
+			all, _ := h.api.coverage(r)
+			return fmt.Sprint(all)
 		}
 		if got, want := unguarded(), "[{client:zigbee zigbee 1}]"; got != want {
 			t.Errorf("got the unguarded gateways %s, want %s", got, want)

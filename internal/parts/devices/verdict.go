@@ -37,11 +37,15 @@ func (e *entry) facts() judge.Facts {
 	if x == nil {
 		return f
 	}
-	if e.Connected && e.told == judge.Offline { // the client is the gateway of its only device, see applyAvailability
+	if e.Connected && e.told == judge.Offline { // the client is unavailable, see applyAvailability and applyToGateway
 		f.BehindGateway = true
 		f.IsOwnGateway = true
 	}
 	f.CutOff = x.cutOff
+	f.DetectorDown = x.isDeadDetector
+	if e.source == fromZigbee && (x.isDeadDetector || e.isDetector()) {
+		f.OfflineHint = zigbeeOfflineHint
+	}
 	f.Findings = x.findings
 	f.AtItsHost = x.atItsHost
 	f.Overdue = x.overdue

@@ -54,6 +54,10 @@ func (a *API) sight(ctx context.Context, s *api.Server, id string, limit time.Du
 		return probe.Sighting{}, err
 	}
 	i := r.watchedAs(id)
+	watch := a.storedProbes()[monitor.WatchPrefix+id]
+	if i < 0 && isDetectorWatch(watch) && !r.hasLeftNetwork(watch) {
+		return probe.Sighting{BrokerStart: a.started, Retired: true, Unlisted: true}, nil
+	}
 	if i < 0 {
 		const hint = "if the device was removed, remove its watch on the page, or with `myelin ctl probe remove`"
 		return probe.Sighting{BrokerStart: a.started, Unlisted: true, Seen: "the broker does not know it any more", Hint: hint}, nil
@@ -64,6 +68,15 @@ func (a *API) sight(ctx context.Context, s *api.Server, id string, limit time.Du
 	} else {
 		a.connectedAs.Delete(id)
 	}
+	x := a.sightingOf(r, e, limit)
+	if isDetectorWatch(watch) {
+		a.sightDetector(r, e, &x)
+	}
+	return x, nil
+}
+
+// sightingOf returns the state of a listed device for a watch with the given limit.
+func (a *API) sightingOf(r *roster, e *entry, limit time.Duration) probe.Sighting {
 	f := e.facts()
 	f.Overdue = true // the watch uses the words only then
 	verdict := judge.Device(&f, r.at)
@@ -86,11 +99,14 @@ func (a *API) sight(ctx context.Context, s *api.Server, id string, limit time.Du
 	}
 	x.Behind = len(e.children())
 	x.Detectors = f.Detectors
-	x.Covered = f.CutOff && e.parent != 0 && r.all[e.parent-1].isWatchedWithin(limit) && !a.isRetiredGateway(r.all[e.parent-1].id())
+	x.Retired = e.isRetiredClient(limit)
+	if g := r.gatewayOf(e); g != nil && f.CutOff {
+		x.Covered = g.isWatchedWithin(limit) && !g.isRetiredClient(g.probe.limit) && !a.isRetiredGateway(g.id())
+	}
 	if e.source == fromDeclaration && !f.CutOff {
 		x.Availability = e.declared().availability
 	}
-	return x, nil
+	return x
 }
 
 // addAvailability notes what the watches of declared devices must remember.
@@ -152,7 +168,7 @@ func (r *roster) watchedAs(id string) int32 {
 // lastingAddress returns the first of the lastingAddresses of the device that p watches, or "".
 func (a *API) lastingAddress(ctx context.Context, s *api.Server, p *monitor.StoredProbe) (string, error) {
 	id := p.Watches()
-	if id == "" || (strings.HasPrefix(id, "user:") && p.Silent != restartLimit && p.Silent != runLimit) {
+	if id == "" || (strings.HasPrefix(id, "user:") && !isGatewayLimit(p.Silent)) {
 		return "", nil
 	}
 	r, err := a.roster(ctx, s, 0)

@@ -3,6 +3,7 @@ package devices
 import (
 	"cmp"
 	"context"
+	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
@@ -23,7 +24,7 @@ type watchIn struct {
 	Below    string `json:"below,omitempty" doc:"Alert if the value is below this number."`
 	Is       string `json:"is,omitempty" doc:"Alert if the value is this, such as true."`
 	For      string `json:"for,omitempty" doc:"With above, below or is: how long that must last, such as 10m. Empty: alert at once."`
-	All      string `json:"all,omitempty" doc:"detectors alerts for smoke, gas, carbon monoxide and leaks, and batteries for low batteries. It covers the whole home, or the network of a named zigbee2mqtt gateway. detectors also watches their gateways."`
+	All      string `json:"all,omitempty" doc:"detectors alerts for smoke, gas, carbon monoxide and leaks, and batteries for low batteries. It covers the whole home, or the network of a named zigbee2mqtt gateway. detectors also watches their gateways, and each detector whose gateway reports its availability."`
 	Filter   string `json:"filter,omitempty" doc:"With value or all: the rule covers all devices on this topic filter."`
 	Severity string `json:"severity,omitempty" doc:"With value or all: critical or warning. Empty: critical, but warning for batteries."`
 	Interval string `json:"interval,omitempty" doc:"Time between two runs. Empty: 30s, and 10s for a rule on values."`
@@ -51,15 +52,43 @@ func (in *watchIn) Check() error {
 
 func (a *API) watchDevice(ctx context.Context, s *api.Server, in *watchIn) (monitorpart.AddedProbe, error) {
 	added, err := a.storeWatchOrRule(ctx, s, in)
-	if err == nil && gatewayRules[in.All] == probe.IsAlarm {
-		err = a.watchGateways(ctx, s, added.Subscribe)
+	if err != nil || gatewayRules[in.All] != probe.IsAlarm {
+		return added, err
 	}
+	r, err := a.roster(ctx, s, -1)
+	if err != nil {
+		return added, err
+	}
+	if err := a.watchGateways(ctx, r, added.Subscribe); err != nil {
+		return added, err
+	}
+	added.Problem, err = a.watchDetectors(ctx, r, added.Subscribe)
 	return added, err
+}
+
+// detectorWatchOf returns the watch that a request would replace, if that came with a rule for all detectors.
+func (a *API) detectorWatchOf(ctx context.Context, s *api.Server, in *watchIn) (p monitor.StoredProbe, exists bool) {
+	if in.Device == "" || in.Value+in.All != "" {
+		return p, false
+	}
+	r, e, err := a.find(ctx, s, in.Device)
+	if err != nil {
+		return p, false
+	}
+	p = a.storedProbes()[a.watchOf(r, e).Name]
+	return p, isDetectorWatch(p)
+}
+
+// hasDefaults reports whether the watch of a detector has the default limit and interval.
+func hasDefaults(p monitor.StoredProbe) bool {
+	return p.Silent == time.Hour && p.Interval.String() == watchInterval
 }
 
 func (a *API) storeWatchOrRule(ctx context.Context, s *api.Server, in *watchIn) (monitorpart.AddedProbe, error) {
 	m := cmp.Or(a.monitor, new(monitorpart.API))
-	return m.StoreProbe(ctx, in.Replace, func() (none monitorpart.ProbeParams, _ error) {
+	old, isOfDetector := a.detectorWatchOf(ctx, s, in)
+	replace := in.Replace || (isOfDetector && hasDefaults(old))
+	return m.StoreProbe(ctx, replace, func() (none monitorpart.ProbeParams, _ error) {
 		if in.User != "" {
 			if storedUser(a.table, in.User) == nil {
 				return none, api.NotFound("there is no stored user "+fault.Quote(in.User), "`myelin ctl user list` lists them")
@@ -87,6 +116,9 @@ func (a *API) storeWatchOrRule(ctx context.Context, s *api.Server, in *watchIn) 
 		p := a.watchOf(r, e)
 		p.Interval = cmp.Or(in.Interval, watchInterval)
 		p.Silent = cmp.Or(in.Silent, p.Silent)
+		if isOfDetector && r.hasOwnAvailability(e) { // it stays quiet while its gateway is offline
+			p.Kind = old.Kind
+		}
 		return p, nil
 	})
 }
@@ -118,6 +150,10 @@ func (a *API) watchOf(r *roster, e *entry) monitorpart.ProbeParams {
 		if kind := e.user.Kind; kind != "" && kind != "other" && kind != "app" {
 			p.Kind = "online"
 			p.Silent = ""
+		}
+		if name := a.formerClient(r, e, p.Name); name != "" {
+			p.Device = name
+			p.Name = monitor.WatchPrefix + "client:" + name
 		}
 	case fromClient:
 		if e.asGateway() != nil {
@@ -155,6 +191,18 @@ func (a *API) watchName(r *roster, e *entry) string {
 		}
 	}
 	return name
+}
+
+// formerClient returns the client ID under which a gateway got its watch while it shared its user, or "". A watch that
+// is stored under the name own comes first.
+func (a *API) formerClient(r *roster, e *entry, own string) string {
+	if _, exists := a.storedProbes()[own]; exists || e.asGateway() == nil {
+		return ""
+	}
+	if name := a.watchName(r, e); name != e.name {
+		return name
+	}
+	return ""
 }
 
 // topicOf returns the topic on which a probe hears the device.

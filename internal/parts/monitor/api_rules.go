@@ -53,7 +53,7 @@ func (m Monitoring) concernedBy(name string, f *probe.Finding) Concerned {
 type RuleStatus struct {
 	Condition string `json:"condition,omitempty" wide:"1" doc:"For the kind value: when it alerts, in words."`
 	Status    string `json:"status,omitempty" wide:"1" doc:"For the kind value: no value seen yet, ok, matches or failing."`
-	Problem   string `json:"problem,omitempty" wide:"1" doc:"For the kind value: why its last run failed."`
+	Problem   string `json:"problem,omitempty" wide:"1" doc:"For the kind value: why its last run failed. From watch-device: how many detectors remain without a watch."`
 	Concerned
 }
 

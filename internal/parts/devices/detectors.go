@@ -1,0 +1,113 @@
+package devices
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/core/judge"
+	"github.com/myelin-mqtt/myelin/internal/monitor"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/observe/declared"
+)
+
+// A dead detector raises no alarm, so the owner must be told that it is offline. That is certain only while its gateway
+// works and reports the availability of that one detector. At all other times, its watch stays quiet.
+
+// zigbeeOfflineHint explains why a healthy Zigbee detector may be offline.
+const zigbeeOfflineHint = "it has no power, or is out of range; zigbee2mqtt also marks a battery device offline after 25 hours " +
+	"without a message, so raise its setting availability.passive.timeout if the detector reports less often"
+
+// isKnownDetector reports whether zigbee2mqtt or a discovery message describes the device as a detector.
+func (e *entry) isKnownDetector() bool {
+	return e.isDetector() || (e.declared() != nil && e.declared().hasDetector)
+}
+
+// isDetectorWatch reports whether a watch came with a rule for all detectors. Other watches behind a gateway have the
+// kind silence, and also fail if the gateway is offline.
+func isDetectorWatch(p monitor.StoredProbe) bool {
+	return p.Kind == "online" && (p.WatchesDeclared() || strings.HasPrefix(p.Watches(), "zigbee:"))
+}
+
+// hasOwnAvailability reports whether a gateway reports the availability of this device, and not just its own.
+func (r *roster) hasOwnAvailability(e *entry) bool {
+	switch {
+	case !e.isBehindGateway() || !e.rare.hasAvailability:
+		return false
+	case e.source == fromZigbee:
+		return !e.rare.isUntracked
+	}
+	isOwn := func(source *declared.Entity) bool { return !r.declarations.IsShared(source) }
+	links := 0
+	for _, x := range e.declared().entities {
+		if slices.ContainsFunc(x.Availability, isOwn) {
+			return true
+		}
+		if x.IsLink() {
+			links++
+		}
+	}
+	return links == 1 // see declared.Values.Online
+}
+
+// reportingSince returns when the gateway of a device last became available, or the broker's start if that is later.
+func (r *roster) reportingSince(e *entry, started time.Time) time.Time {
+	g := r.gatewayOf(e)
+	if g == nil || g.asGateway() == nil {
+		return started
+	}
+	return timeOf(max(started.Unix(), g.began, g.asGateway().availableSince))
+}
+
+// isReportedOffline reports whether a working gateway says that the device is offline. A gateway that has just started
+// may not have reached its devices yet.
+func (r *roster) isReportedOffline(e *entry, started time.Time) bool {
+	if !e.isBehindGateway() || e.told != judge.Offline || e.rare.cutOff {
+		return false
+	}
+	if g := r.gatewayOf(e); g != nil && g.asGateway() != nil {
+		if !g.Connected || g.asGateway().isUnavailable || g.connectsForEachRun() {
+			return false
+		}
+	}
+	return r.at.Sub(r.reportingSince(e, started)) >= offlineGrace
+}
+
+// markDeadDetectors finds the watched detectors that are a finding.
+func (r *roster) markDeadDetectors(started time.Time) {
+	for _, i := range r.others {
+		e := &r.all[i]
+		if e.probe == nil || e.probe.device == "" || !(e.isKnownDetector() || e.probe.isDetectorWatch) {
+			continue
+		}
+		if r.isReportedOffline(e, started) && r.at.Sub(timeOf(e.Since)) >= offlineGrace {
+			e.rare.isDeadDetector = true
+		}
+	}
+}
+
+// sightDetector adapts a sighting for a watch that came with a rule for all detectors.
+func (a *API) sightDetector(r *roster, e *entry, x *probe.Sighting) {
+	if !e.isBehindGateway() {
+		return
+	}
+	g := r.gatewayOf(e)
+	isUntracked := e.source == fromZigbee && !r.hasOwnAvailability(e)
+	x.Retired = isUntracked || e.rare.isGatewayRemoved || (g != nil && g.isDisabled())
+	x.Present = x.Present && !x.Retired
+	x.Paused = !x.Present && !r.isReportedOffline(e, a.started)
+	x.BrokerStart = r.reportingSince(e, a.started)
+	x.OnlySilent = false
+	if x.Paused {
+		x.Availability = nil
+	}
+}
+
+// hasLeftNetwork reports whether a connected zigbee2mqtt no longer lists a watched detector. A Zigbee device can leave
+// its network by itself. Other detectors disappear only if they or their gateways are removed.
+func (r *roster) hasLeftNetwork(p monitor.StoredProbe) bool {
+	return !p.WatchesDeclared() && slices.ContainsFunc(r.gateways, func(i int32) bool {
+		g := &r.all[i]
+		return g.Connected && g.asGateway().base != "" && strings.HasPrefix(p.Subscribe, g.asGateway().base)
+	})
+}

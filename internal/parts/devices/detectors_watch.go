@@ -1,0 +1,175 @@
+package devices
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/base/reading"
+	"github.com/myelin-mqtt/myelin/internal/monitor"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/observe/current"
+	"github.com/myelin-mqtt/myelin/internal/observe/declared"
+	monitorpart "github.com/myelin-mqtt/myelin/internal/parts/monitor"
+	"github.com/myelin-mqtt/myelin/internal/server/api"
+	"github.com/myelin-mqtt/myelin/topic"
+)
+
+// A rule for all detectors comes with a watch on each detector whose death its gateway reports. The list of devices
+// names the other detectors, so that the owner does not rely on a notification that cannot come.
+
+// UnwatchedDetector is a detector that can stop working without an alert.
+type UnwatchedDetector struct {
+	ID   string `json:"id"`
+	Name string `json:"name"`
+}
+
+const maxUnwatched = 100
+
+// detector is a device that can report a hazard.
+type detector struct {
+	*entry
+	topics   []string // of its values
+	hasWatch bool     // a probe would notice its death
+	canWatch bool     // a rule for all detectors gives it a watch, if there is space for one
+}
+
+func (d detector) sendsOn(filter string) bool {
+	return filter == probe.WholeHome || slices.ContainsFunc(d.topics, func(name string) bool { return topic.Match(filter, name) })
+}
+
+func (d detector) needsWatch() bool { return d.canWatch && !d.hasWatch }
+
+// detectorsInUse returns the detectors in the order of the roster, except those that the owner has disabled.
+func (a *API) detectorsInUse(r *roster) (all []detector) {
+	topics := a.detectorTopics(r)
+	watches := r.watchesByRow(a.storedProbes())
+	for _, i := range slices.Sorted(maps.Keys(topics)) {
+		e := &r.all[i]
+		g := r.gatewayOf(e)
+		if e.isDisabled() || (g != nil && g.isDisabled()) || (e.rare != nil && e.rare.isGatewayRemoved) {
+			continue
+		}
+		d := detector{entry: e, topics: topics[i], canWatch: a.reportsDeath(r, e)}
+		if p, exists := watches[i]; exists {
+			d.hasWatch = d.canWatch || !isDetectorWatch(p)
+		} else {
+			d.hasWatch = e.probe != nil && !d.canWatch
+		}
+		all = append(all, d)
+	}
+	return all
+}
+
+// detectorTopics returns the topics of each detector, by its index. A detector that nothing describes is known by its
+// values. Finding those takes a scan of all values, which is too slow for a large fleet.
+func (a *API) detectorTopics(r *roster) map[int32][]string {
+	topics := map[int32][]string{}
+	known := slices.Clone(r.detectors)
+	for _, i := range r.gateways {
+		known = append(known, r.all[i].asGateway().detectors...)
+	}
+	for _, i := range known {
+		e := &r.all[i]
+		topics[i] = []string{e.rare.topic}
+		if e.source != fromZigbee {
+			topics[i] = each(e.declared().entities, func(x *declared.Entity) string { return x.Topic })
+		}
+	}
+	if a.values == nil || len(r.all) >= smallRoster {
+		return topics
+	}
+	client := func(id string) int32 { return r.lookUp("client", id) }
+	for _, v := range a.values.Matching(func(v *current.Value) bool { return v.Detection() != reading.NoDetector }) {
+		i := r.listedSender(v.Topic, v.Sender, client)
+		if i >= 0 && r.all[i].declared() == nil && r.all[i].asGateway() == nil {
+			topics[i] = append(topics[i], v.Topic)
+		}
+	}
+	return topics
+}
+
+// watchesByRow returns the watches of the devices behind gateways, by the index of the device.
+func (r *roster) watchesByRow(stored map[string]monitor.StoredProbe) map[int32]monitor.StoredProbe {
+	watches := map[int32]monitor.StoredProbe{}
+	for _, p := range stored {
+		if i, ok := r.renamed[p.Watches()]; ok {
+			watches[i] = p
+		} else if i, ok := r.others[p.Watches()]; ok {
+			watches[i] = p
+		}
+	}
+	return watches
+}
+
+// reportsDeath reports whether a gateway that stays connected would tell the broker that a detector has died.
+func (a *API) reportsDeath(r *roster, e *entry) bool {
+	if g := r.gatewayOf(e); g != nil && g.asGateway() != nil && (g.connectsForEachRun() || a.isInShortRun(r, g)) {
+		return false
+	}
+	return r.hasOwnAvailability(e) && (e.source == fromZigbee || a.values.hearsAny(e.declared().topics))
+}
+
+// spaceForDetectors returns how many more watches of detectors may be stored. A tenth of the space is left to others.
+func (a *API) spaceForDetectors() int {
+	limit := a.monitor.Watchlist.Probes.Limit
+	return max(limit-limit/10-len(a.storedProbes()), 0)
+}
+
+// watchDetectors stores the missing watches on the detectors that a topic filter covers. If there is no space for all
+// of them, it returns a sentence that says so.
+func (a *API) watchDetectors(ctx context.Context, r *roster, filter string) (note string, _ error) {
+	missing := slices.DeleteFunc(a.detectorsInUse(r), func(d detector) bool { return !d.needsWatch() || !d.sendsOn(filter) })
+	space := min(a.spaceForDetectors(), len(missing))
+	for _, d := range missing[:space] {
+		p := a.watchOf(r, d.entry)
+		p.Kind = "online"
+		p.Interval = watchInterval
+		if err := a.addWatch(ctx, p, "detector "+fault.Quote(d.name)); err != nil {
+			return "", err
+		}
+	}
+	if left := len(missing) - space; left > 0 {
+		note = phrase.Plural(left, "detector remains", "detectors remain") + " without a watch, because too many probes are stored"
+	}
+	return note, nil
+}
+
+// addWatch stores a watch that comes with a rule, unless another request was first.
+func (a *API) addWatch(ctx context.Context, p monitorpart.ProbeParams, device string) error {
+	_, err := a.monitor.StoreProbe(ctx, false, func() (monitorpart.ProbeParams, error) { return p, nil })
+	if _, exists := a.storedProbes()[p.Name]; err == nil || exists {
+		return nil
+	}
+	problem := api.ProblemOf(err)
+	problem.Detail = "the rule is stored, but not the watch on the " + device + ": " + problem.Detail
+	return problem
+}
+
+// coverage returns where asking for all detectors would add an alert, and the detectors with a rule whose death would
+// go unnoticed even then.
+func (a *API) coverage(r *roster) (unguarded []UnguardedGateway, unwatched []UnwatchedDetector) {
+	if a.runningMonitor() == nil || a.monitor.Watchlist == nil {
+		return nil, nil
+	}
+	rules := slices.DeleteFunc(a.storedRules(), func(p monitor.StoredProbe) bool { return !isForAll(p, probe.IsAlarm) })
+	if len(rules) == 0 {
+		return a.unguarded(r, nil, nil), nil
+	}
+	hasSpace := a.spaceForDetectors() > 0
+	lacking := map[*entry]int{}
+	for _, d := range a.detectorsInUse(r) {
+		switch g := r.gatewayOf(d.entry); {
+		case d.hasWatch || !slices.ContainsFunc(rules, func(p monitor.StoredProbe) bool { return d.sendsOn(p.Subscribe) }):
+		case d.canWatch && hasSpace && g != nil:
+			lacking[g]++
+		case d.canWatch && hasSpace:
+			lacking[d.entry]++
+		case len(unwatched) < maxUnwatched:
+			unwatched = append(unwatched, UnwatchedDetector{d.id(), d.name})
+		}
+	}
+	return a.unguarded(r, rules, lacking), unwatched
+}

@@ -1,0 +1,101 @@
+package devices
+
+import (
+	"slices"
+
+	"github.com/myelin-mqtt/myelin/internal/core/judge"
+	"github.com/myelin-mqtt/myelin/internal/observe/current"
+	"github.com/myelin-mqtt/myelin/internal/observe/declared"
+)
+
+// A gateway may stay connected when its radio fails, and only set an availability that its devices share to offline, as
+// Z-Wave JS UI does. That is one fault of the gateway, and not one of each device.
+
+// applySharedAvailability makes the gateways offline whose shared availability says so, and cuts their devices off.
+func (r *roster) applySharedAvailability(values declared.Values) {
+	for _, i := range r.gateways {
+		if e := &r.all[i]; e.Connected && !e.connectsForEachRun() {
+			r.applyToGateway(e, values)
+		}
+	}
+	for _, i := range r.detectors { // their gateway is not listed
+		e := &r.all[i]
+		if e.source == fromDeclaration && e.told == judge.Offline && slices.ContainsFunc(r.sharedAvailability(e, values), isOff) {
+			e.rare.cutOff = true
+		}
+	}
+}
+
+func (r *roster) applyToGateway(e *entry, values declared.Values) {
+	g := e.asGateway()
+	var offline []*current.Value
+	for _, i := range g.detectors {
+		for _, v := range r.sharedAvailability(&r.all[i], values) {
+			if !isOff(v) {
+				g.availableSince = max(g.availableSince, v.Changed.Unix())
+			} else if r.all[i].told == judge.Offline {
+				offline = append(offline, v)
+			}
+		}
+	}
+	if offline == nil || slices.ContainsFunc(e.children(), func(i int32) bool { return r.all[i].told == judge.Online }) {
+		return
+	}
+	g.isUnavailable = true
+	lastValue := r.lastValueBehind(e, values)
+	valid := slices.IndexFunc(offline, func(v *current.Value) bool { return !e.mayBeOldWill(v, lastValue) })
+	if valid < 0 {
+		return
+	}
+	e.told = judge.Offline
+	e.Since = max(offline[valid].Changed.Unix(), e.began)
+	e.lastSeen = e.Since
+	for _, i := range e.children() {
+		if child := &r.all[i]; child.told == judge.Offline {
+			child.rare.cutOff = true
+		}
+	}
+}
+
+func isOff(v *current.Value) bool { return v.Text == declared.Off }
+
+// sharedAvailability returns the values of the availability topics that a device shares with others.
+func (r *roster) sharedAvailability(e *entry, values declared.Values) (all []*current.Value) {
+	if e.declared() == nil {
+		return nil
+	}
+	for _, entity := range e.declared().entities {
+		for _, source := range entity.Availability {
+			if v := values[source.Field]; v != nil && r.declarations.IsShared(source) && !slices.Contains(all, v) {
+				all = append(all, v)
+			}
+		}
+	}
+	return all
+}
+
+// lastValueBehind returns when a gateway last sent a value of one of its devices, in Unix seconds.
+func (r *roster) lastValueBehind(gateway *entry, values declared.Values) (last int64) {
+	for _, i := range gateway.children() {
+		x := r.all[i].declared()
+		if x == nil {
+			continue
+		}
+		for _, entity := range x.entities {
+			if v := values[entity.Field]; v != nil {
+				last = max(last, v.At.Unix())
+			}
+		}
+	}
+	return last
+}
+
+// mayBeOldWill reports whether an "offline" of a connected gateway may be the will of an earlier connection. If it is
+// only known as a retained message, an unretained one may have taken it back.
+func (e *entry) mayBeOldWill(v *current.Value, lastValue int64) bool {
+	at := v.At.Unix()
+	if at > e.began && v.Sender.Client != "" {
+		return v.Sender.Client != e.ID
+	}
+	return lastValue > at || (v.Source.IsRetained() && at < e.began)
+}
