@@ -30,23 +30,35 @@ func (h *home) differ(d *device, aspect, format string, args ...any) {
 }
 
 type row struct {
-	Name, State, Attention string
-	Since                  time.Time
-	Latest                 []struct {
-		Name, Value, Unit string
-		Alarm             bool
-		At                time.Time
-	}
+	ID, Name, State, Attention, Probe string
+	Since                             time.Time
+	Latest                            []value
 }
 
-// check compares the list of devices and the standing alerts with the model.
-func (h *home) check() {
+type value struct {
+	Name, Value, Unit string
+	Alarm             bool
+	At                time.Time
+}
+
+// rows returns the list of devices.
+func (h *home) rows() map[*device][]row {
 	var list struct{ Items []row }
 	h.call("GET", "devices?flat=true&values=true&limit=500", nil, &list)
 	rows := map[*device][]row{}
 	for _, r := range list.Items {
 		d := h.deviceIn(r.Name)
 		rows[d] = append(rows[d], r)
+	}
+	return rows
+}
+
+// check compares the list of devices and the standing alerts with the model.
+func (h *home) check() {
+	rows := h.rows()
+	for _, g := range h.gateways {
+		h.checkGateway(g, rows[g])
+		h.checkAlert(alert{g, gone})
 	}
 	for _, d := range h.devices {
 		switch listed := rows[d]; {
@@ -65,29 +77,62 @@ func (h *home) check() {
 	}
 }
 
+// checkGateway checks that a gateway is one finding while it is down, and otherwise none.
+func (h *home) checkGateway(g *device, listed []row) {
+	findings := 0
+	for _, r := range listed {
+		if r.Attention == "alert" {
+			findings++
+		}
+	}
+	isDown := !g.alive() && !g.disabled && !g.removed
+	if findings > 1 || (findings == 1 && !isDown) || (findings == 0 && h.isFinding(g)) {
+		h.differ(g, "attention", "got %v, want a finding: %t", listed, h.isFinding(g))
+	}
+	if g.removed && len(listed) > 0 {
+		h.differ(g, "row", "got %v, want none", listed)
+	}
+}
+
 func (h *home) checkState(d *device, r row) {
 	if want := h.states(d, h.now()); !slices.Contains(want, r.State) {
 		h.differ(d, "state", "got %s, want %v", r.State, want)
 		return
 	}
-	if since := d.lastSign(); !since.IsZero() && r.Since.Sub(since).Abs() > soon {
+	hasOwnDate := !d.cutOff() && !d.disabled && d.link != polled && !d.seemsAlive(h.now())
+	if since := d.lastSign(); hasOwnDate && !since.IsZero() && r.Since.Sub(since).Abs() > soon {
 		h.differ(d, "date", "%s since %s, want %s", r.State, h.date(r.Since), h.date(since))
 	}
 	mayMiss, missed := h.due(d, gone, h.now())
 	_, matches := h.due(d, badValue, h.now())
-	want := d.inAlarm() || matches || missed
-	if got := r.Attention != ""; got != want && (want || !mayMiss) {
+	want := d.inAlarm() || matches || (!d.cutOff() && (missed || h.isFinding(d)))
+	allowed := mayMiss || h.isFinding(d) || d.lapsed
+	got := r.Attention != "" && r.Attention != "unstable" // a story may break a connection three times in an hour
+	if got != want && (want || !allowed) {
 		h.differ(d, "attention", "got %q, want some: %t", r.Attention, want)
 	}
 }
 
 func (h *home) checkValue(d *device, r row) {
-	if len(r.Latest) != 1 {
+	if d.lapsed { // the list is documented to keep the alarm, so that the owner can still see it
+		return
+	}
+	values := r.Latest
+	hasOldValue := !d.changed.IsZero() && !d.usesDiscovery() && len(values) == 2
+	if hasOldValue {
+		// The old value may stay, and may come first until the new one is a day younger.
+		values = values[:1]
+		if d.sent.Sub(d.changed) < day+soon && r.Latest[1].At.After(values[0].At) {
+			values = r.Latest[1:]
+		}
+	}
+	if len(values) != 1 {
 		h.differ(d, "value", "got %v, want only %v", r.Latest, d.value())
 		return
 	}
-	v := r.Latest[0]
-	if v.Name != d.valueName() || !strings.EqualFold(v.Value, fmt.Sprint(d.value())) || v.Unit != d.unit() {
+	v := values[0]
+	isNamed := v.Name == d.valueName() || (hasOldValue && strings.Contains(v.Name, d.valueName()))
+	if !isNamed || !strings.EqualFold(v.Value, fmt.Sprint(d.value())) || v.Unit != d.unit() {
 		h.differ(d, "value", "got %s %s%s, want %s %v%s", v.Name, v.Value, v.Unit, d.valueName(), d.value(), d.unit())
 	}
 	if v.Alarm != d.inAlarm() {
@@ -104,11 +149,16 @@ type alert struct {
 }
 
 func (h *home) checkAlert(a alert) {
-	stands := false
+	count := 0
 	for _, alerts := range h.standing {
-		stands = stands || alerts[a]
+		if alerts[a] {
+			count++
+		}
 	}
+	stands := count > 0
 	switch allowed, required := h.due(a.device, a.about, h.now()); {
+	case count > 1:
+		h.differ(a.device, "second alert", "%d alerts on its %s stand", count, a.about)
 	case stands && !allowed:
 		h.differ(a.device, "false alert", "the alert on its %s stands", a.about)
 	case !stands && required:
@@ -126,6 +176,9 @@ func (h *home) readPhone(text string) {
 		}
 		for line := range strings.Lines(text) {
 			if strings.Contains(line, d.id) && strings.Contains(line, " "+hazard) {
+				if h.onPhone[d] && strings.Contains(line, "reported") {
+					h.differ(d, "text", "got %q, want the end of the hazard that the phone has shown", line)
+				}
 				h.onPhone[d] = !endOfHazard.MatchString(line)
 				break // a later line may be about its former name
 			}

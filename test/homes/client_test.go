@@ -2,6 +2,8 @@ package homes
 
 import (
 	"bytes"
+	"fmt"
+	"hash/crc32"
 	"io"
 	"net"
 	"time"
@@ -12,6 +14,7 @@ import (
 // client is a stored user that publishes. It has no keep-alive, which a jump would exceed.
 type client struct {
 	*server
+	id       string
 	user     string
 	password string
 	status   string // the topic of "online" and of its will, if any
@@ -21,10 +24,13 @@ type client struct {
 func (s *server) newClient(user, kind, status string) *client {
 	var added struct{ Password string }
 	s.call("POST", "access/users", object{"user": user, "kind": kind, "plain": true}, &added)
-	c := &client{server: s, user: user, password: added.Password, status: status}
+	c := &client{server: s, id: user, user: user, password: added.Password, status: status}
 	s.t.Cleanup(c.drop)
 	return c
 }
+
+// changeID gives the client another identifier for its next connection. It still begins with the user's name.
+func (c *client) changeID() { c.id = fmt.Sprintf("%s_%08x", c.user, crc32.ChecksumIEEE([]byte(c.id))) }
 
 func (c *client) connect() {
 	c.drop()
@@ -32,7 +38,7 @@ func (c *client) connect() {
 	must(c.t, err)
 	c.conn = conn
 	p := packet.Connect{
-		Version: packet.V311, CleanStart: true, ClientID: c.user,
+		Version: packet.V311, CleanStart: true, ClientID: c.id,
 		Username: c.user, HasUsername: true, Password: []byte(c.password), HasPassword: true,
 	}
 	if c.status != "" {

@@ -1,15 +1,29 @@
 package homes
 
-import "fmt"
+import (
+	"fmt"
+	"strings"
+	"time"
+)
 
 // heatLimit is the temperature above which a rule alerts.
 const heatLimit = 30
+
+// What devices declare as expire_after and as off_delay.
+const (
+	expiry   = 2*step + 2*time.Hour
+	offDelay = soon + time.Minute
+)
+
+// driverTopic has the availability that all Z-Wave devices share.
+const driverTopic = "zwave/driver/status"
 
 var (
 	units            = map[class]string{temperature: "°C", battery: "%"}
 	zigbeeProperties = map[class]string{
 		temperature: "temperature", battery: "battery", smoke: "smoke", moisture: "water_leak", door: "contact",
 	}
+	shellyComponents = map[class]string{smoke: "smoke:0", moisture: "flood:0"}
 )
 
 // value returns what the device has last reported.
@@ -17,13 +31,15 @@ func (d *device) value() any {
 	switch {
 	case d.class == temperature && d.hazard:
 		return heatLimit + 10.5 + float64(d.reports%7)
+	case d.class == temperature && !d.changed.IsZero(): // unlike any earlier value
+		return -19.5 + float64(d.reports%7)
 	case d.class == temperature:
 		return 15.5 + float64(d.reports%7)
 	case d.class == battery && d.hazard:
 		return 4
 	case d.class == battery:
 		return 90 - d.reports%7
-	case d.link == zigbee:
+	case d.link == zigbee, d.link == shelly:
 		return d.hazard
 	case d.hazard:
 		return "ON"
@@ -37,6 +53,8 @@ func (d *device) valueName() string {
 		return "Temperature"
 	case zigbee:
 		return zigbeeProperties[d.class]
+	case shelly:
+		return strings.TrimSuffix(shellyComponents[d.class], ":0")
 	}
 	return string(d.class)
 }
@@ -49,21 +67,42 @@ func (d *device) unit() string {
 }
 
 func (d *device) stateTopic() string {
+	place := "sensor"
+	if !d.changed.IsZero() {
+		place = "thermometer"
+	}
 	switch d.link {
 	case plug:
 		return "tele/" + d.id + "/SENSOR"
 	case sleeper:
-		return d.id + "/sensor/temperature/state"
+		return d.id + "/" + place + "/temperature/state"
+	case node:
+		return d.id + "/" + place
+	case shelly:
+		if d.hazard {
+			return d.id + "/status/" + shellyComponents[d.class]
+		}
+		return d.id + "/events/rpc"
 	case zigbee:
 		return "zigbee2mqtt/" + d.name
 	}
-	return "radio/" + d.id + "/state"
+	return d.gateway.id + "/" + d.id + "/" + place
 }
 
 func (d *device) statePayload() string {
 	switch d.link {
 	case plug:
-		return object{"DS18B20": object{"Temperature": d.value()}, "TempUnit": "C"}.String()
+		sensor := "AM2301"
+		if !d.changed.IsZero() {
+			sensor = "DS18B20"
+		}
+		return object{sensor: object{"Temperature": d.value()}, "TempUnit": "C"}.String()
+	case shelly:
+		status := object{"id": 0, "alarm": d.hazard}
+		if d.hazard {
+			return status.String()
+		}
+		return object{"src": d.id, "method": "NotifyStatus", "params": object{shellyComponents[d.class]: status}}.String()
 	case zigbee:
 		return object{d.valueName(): d.value()}.String()
 	}
@@ -71,10 +110,19 @@ func (d *device) statePayload() string {
 }
 
 func (d *device) availabilityTopic() string {
-	if d.link == zigbee {
+	switch {
+	case d.class == gateway && d.link == zigbee:
+		return "zigbee2mqtt/bridge/state"
+	case d.class == gateway, d.link == node:
+		return d.id + "/status"
+	case d.link == plug:
+		return "tele/" + d.id + "/LWT"
+	case d.link == shelly:
+		return d.id + "/online"
+	case d.link == zigbee:
 		return d.stateTopic() + "/availability"
 	}
-	return "radio/" + d.id + "/status"
+	return d.gateway.id + "/" + d.id + "/status"
 }
 
 func (d *device) availabilityPayload() string {
@@ -96,8 +144,22 @@ func (d *device) declaration() (topic, payload string) {
 		component = "sensor"
 		o["unit_of_meas"] = d.unit()
 	}
-	if d.availability {
+	switch {
+	case d.link == zwave && d.availability:
+		o["avty"] = []object{{"topic": driverTopic}, {"topic": d.availabilityTopic()}}
+		o["avty_mode"] = "all"
+	case d.link == zwave:
+		o["avty_t"] = driverTopic
+	case d.availability:
 		o["avty_t"] = d.availabilityTopic()
+	case d.gatewayWill:
+		o["avty_t"] = d.gateway.availabilityTopic()
+	}
+	if d.expires {
+		o["exp_aft"] = expiry.Seconds()
+	}
+	if d.offDelay {
+		o["off_dly"] = offDelay.Seconds()
 	}
 	if !d.removed {
 		payload = o.String()

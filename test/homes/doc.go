@@ -5,15 +5,17 @@
 //   - Each device is listed once, with its name, its last value, and that value's unit and time.
 //   - A living device is not offline. A dead one stays dead, with its date.
 //   - Each hazard and each watched death is notified once, and resolved only when it ends. Nothing else is notified.
+//   - A gateway that is down is one finding and one notification, and its detectors stay quiet.
+//   - A device that the owner has removed leaves no row and no alert.
 //   - The text for a phone names each hazard with its device, and later its end.
 //   - The first day's authority and token work.
 //   - Waiting adds no goroutines or open files, and the heap and the data stay small.
 //
-// The model knows the limits of the story's watches, and no duration of the product. So waiting changes nothing but
-// what a limit makes due, and a restart loses nothing.
+// The model knows the limits of the watches, what devices declare, and that a replaced value gives way after a day. It
+// knows no other duration of the product. So waiting changes nothing else, and a restart loses nothing.
 //
-// Start with story_test.go, which generates the stories, and model_test.go. A seed repeats a story, but not the order
-// of goroutines, so repeat a failure first:
+// Start with story_test.go, which lists the events, and model_test.go. Each past fault has a short story in
+// faults_test.go. A seed repeats a story, but not the order of goroutines, so repeat a failure first:
 //
 //	make homes HOMES="-seed 7 -verbose"
 //	make homes HOMES="-seed 7 -shrink"

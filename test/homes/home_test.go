@@ -2,21 +2,26 @@ package homes
 
 import (
 	"fmt"
-	"net/url"
 	"os"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 )
 
+// kinds has the kind of user with which each link connects.
+var kinds = map[link]string{
+	plug: "tasmota", sleeper: "esphome", node: "app", shelly: "shelly", zigbee: "zigbee2mqtt", declared: "app", zwave: "app", polled: "app",
+}
+
 // home plays a story to the program and to the model.
 type home struct {
 	*server
 	model
 	began     time.Time
-	gateways  map[link]*client
 	clients   map[*device]*client // its own, or its gateway's
+	lodgers   map[*device]*client // the other client of a gateway's user
 	probes    map[*device][]string
 	authority string
 	token     string
@@ -31,7 +36,7 @@ type home struct {
 func play(t *testing.T, program string, s story) *home {
 	h := &home{
 		began: time.Now(), clients: map[*device]*client{}, probes: map[*device][]string{}, standing: map[string]map[alert]bool{},
-		onPhone: map[*device]bool{},
+		onPhone: map[*device]bool{}, lodgers: map[*device]*client{},
 	}
 	h.server = newServer(t, program, h.checkNotification)
 	h.moveIn(s.devices)
@@ -41,10 +46,13 @@ func play(t *testing.T, program string, s story) *home {
 			continue
 		}
 		h.note("%v", e)
-		if d != nil {
-			h.happenTo(d, e)
-		} else {
+		switch {
+		case d == nil:
 			h.happen(e)
+		case d.class == gateway:
+			h.happenToGateway(d, e)
+		default:
+			h.happenTo(d, e)
 		}
 		h.passMinutes()
 		h.check()
@@ -69,9 +77,9 @@ func (h *home) date(at time.Time) string {
 	return fmt.Sprintf("day %d %02d:%02d", d/day, d%day/time.Hour, d%time.Hour/time.Minute)
 }
 
-// deviceIn returns the device that a text names, or nil.
+// deviceIn returns the device that a text names, or else the gateway, or nil.
 func (h *home) deviceIn(text string) *device {
-	for _, d := range h.devices {
+	for _, d := range slices.Concat(h.devices, h.gateways) {
 		if strings.Contains(text, d.id) {
 			return d
 		}
@@ -88,26 +96,25 @@ func (h *home) moveIn(devices []traits) {
 	h.call("GET", "access/authority", nil, &access)
 	h.token = access.Token
 	h.authority = access.CA
-	h.gateways = map[link]*client{
-		zigbee:   h.newClient("zigbee", "zigbee2mqtt", "zigbee2mqtt/bridge/state"),
-		declared: h.newClient("radio", "app", "radio/status"),
-	}
 	for _, t := range devices {
 		d := &device{traits: t, name: t.id}
 		h.devices = append(h.devices, d)
 		switch d.link {
-		case plug:
-			h.clients[d] = h.newClient(d.id, "tasmota", "tele/"+d.id+"/LWT")
+		case plug, node, shelly:
+			h.clients[d] = h.newClient(d.id, kinds[d.link], d.availabilityTopic())
 		case sleeper:
-			h.clients[d] = h.newClient(d.id, "esphome", "")
+			h.clients[d] = h.newClient(d.id, kinds[d.link], "")
 		default:
-			h.clients[d] = h.gateways[d.link]
+			d.gateway = h.gatewayOf(d.link)
+			h.clients[d] = h.clients[d.gateway]
 		}
 	}
 	h.connectAll()
 	for _, d := range h.devices {
-		h.declare(d)
-		h.announce(d)
+		h.whileConnected(d, func() {
+			h.declare(d)
+			h.announce(d)
+		})
 	}
 	h.passMinutes()
 	for _, d := range h.devices {
@@ -118,39 +125,14 @@ func (h *home) moveIn(devices []traits) {
 }
 
 func (h *home) connectAll() {
-	for _, c := range h.gateways {
-		c.connect()
+	for _, g := range h.gateways {
+		h.connectGateway(g)
 	}
 	for _, d := range h.devices {
-		if d.link == plug && d.alive() {
+		if d.staysConnected() && d.alive() {
 			h.clients[d].connect()
 		}
 	}
-}
-
-func (h *home) applies(e event, d *device) bool {
-	if d != nil && d.removed {
-		return false
-	}
-	switch e.action {
-	case report, hazard, allClear, die:
-		return d.alive()
-	case comeBack:
-		return !d.alive()
-	case redeclare, remove:
-		return d.behindGateway()
-	case rename: // a rule for one Zigbee device does not follow a rename
-		return d.link == declared || (d.link == zigbee && !d.heatRule)
-	case watch:
-		return d.watched.IsZero()
-	case watchHeat:
-		return !d.heatRule
-	case watchDetectors:
-		return !h.detectors
-	case watchBatteries:
-		return !h.batteries
-	}
-	return true
 }
 
 func (h *home) happen(e event) {
@@ -158,8 +140,9 @@ func (h *home) happen(e event) {
 	case repeatCache:
 		h.repeatCaches()
 	case watchDetectors:
-		h.detectors = true
-		h.addProbe(nil, object{"all": "detectors"})
+		again := h.detectors
+		h.watchAllDetectors(h.now())
+		h.addProbe(nil, object{"all": "detectors", "replace": again})
 	case watchBatteries:
 		h.batteries = true
 		h.addProbe(nil, object{"all": "batteries"})
@@ -185,6 +168,9 @@ func (h *home) happenTo(d *device, e event) {
 	case hazard, allClear:
 		d.hazard = e.action == hazard
 		h.report(d)
+		if d.offDelay && d.hazard {
+			h.lapse(d)
+		}
 		if d.heatRule && !d.hazard { // a rule with a limit may wait for a second good value
 			h.passMinutes()
 			h.passHours(step)
@@ -192,12 +178,15 @@ func (h *home) happenTo(d *device, e event) {
 	case die:
 		d.died = h.now()
 		h.announce(d)
-		if d.link == plug {
+		if d.staysConnected() {
 			h.clients[d].drop()
 		}
+	case disable:
+		h.disable(d)
 	case comeBack:
+		h.enable(d)
 		d.died = time.Time{}
-		if d.link == plug {
+		if d.staysConnected() {
 			h.clients[d].connect()
 		}
 		h.announce(d)
@@ -207,13 +196,17 @@ func (h *home) happenTo(d *device, e event) {
 	case rename:
 		h.rename(d)
 	case remove:
-		d.removed = true
-		for _, name := range h.probes[d] {
-			h.call("DELETE", "monitor/stored-probes/"+url.PathEscape(name), nil, nil)
-		}
-		h.clearTopics(d)
+		h.removeInGateway(d)
+	case followSteps:
+		h.followSteps(d)
+	case replace, move:
+		h.change(d)
+	case reboot, lateWill:
+		h.reboot(d, e.action == lateWill)
 		h.declare(d)
+		h.report(d)
 	case watch:
+		d.implied = false
 		d.watched = h.now()
 		d.limit = e.duration
 		h.addProbe(d, object{"device": d.name, "silent": d.limit.String()})
@@ -232,76 +225,6 @@ func (h *home) addProbe(d *device, in object) {
 	h.probes[d] = append(h.probes[d], added.Probe)
 }
 
-func (h *home) report(d *device) {
-	d.reports++
-	d.heard = h.now()
-	if d.link == sleeper {
-		h.clients[d].connect()
-		defer h.clients[d].disconnect()
-	}
-	h.sendState(d)
-}
-
-func (h *home) sendState(d *device) {
-	d.sent = h.now()
-	h.clients[d].publish(d.stateTopic(), d.statePayload(), d.retained)
-}
-
-// announce lets a gateway say whether the device is available.
-func (h *home) announce(d *device) {
-	if d.behindGateway() && d.availability {
-		h.clients[d].publish(d.availabilityTopic(), d.availabilityPayload(), true)
-	}
-}
-
-func (h *home) declare(d *device) {
-	switch d.link {
-	case declared:
-		topic, payload := d.declaration()
-		h.clients[d].publish(topic, payload, d.retainedDeclaration)
-	case zigbee:
-		var entries []string
-		for _, x := range h.devices {
-			if x.link == zigbee && !x.removed {
-				entries = append(entries, x.zigbeeEntry())
-			}
-		}
-		h.clients[d].publish("zigbee2mqtt/bridge/devices", "["+strings.Join(entries, ",")+"]", true)
-	}
-}
-
-func (h *home) clearTopics(d *device) {
-	h.clients[d].publish(d.stateTopic(), "", true)
-	if d.availability {
-		h.clients[d].publish(d.availabilityTopic(), "", true)
-	}
-}
-
-func (h *home) rename(d *device) {
-	if d.link == zigbee {
-		h.clearTopics(d)
-	}
-	d.name += "-new"
-	h.declare(d)
-	if d.link == zigbee {
-		h.announce(d)
-		h.sendState(d)
-	}
-}
-
-// repeatCaches sends the last values again, also those of dead devices. It leaves out declared devices without
-// availability, because nothing tells their repeats from reports.
-func (h *home) repeatCaches() {
-	for _, c := range h.gateways {
-		c.publish(c.status, "online", true)
-	}
-	for _, d := range h.devices {
-		if !d.removed && (d.link == zigbee || (d.link == declared && d.availability)) {
-			h.sendState(d)
-		}
-	}
-}
-
 func (h *home) restart(signal os.Signal, off time.Duration) {
 	from := h.now()
 	h.stop(signal)
@@ -312,10 +235,12 @@ func (h *home) restart(signal os.Signal, off time.Duration) {
 }
 
 // passMinutes lets the time of an alert pass in jumps that are shorter than any timeout.
-func (h *home) passMinutes() {
-	const short = 9 * time.Second
-	for range soon / short {
-		h.jump(short)
+func (h *home) passMinutes() { h.passSeconds(int(soon.Seconds())) }
+
+func (h *home) passSeconds(n int) {
+	const short = 9
+	for range n / short {
+		h.jump(short * time.Second)
 	}
 }
 
@@ -325,7 +250,7 @@ func (h *home) passHours(length time.Duration) {
 		h.jump(100 * time.Millisecond)
 		h.jump(step)
 		for _, d := range h.devices {
-			if d.periodic && d.alive() {
+			if d.periodic && d.alive() && !d.cutOff() {
 				h.report(d)
 			}
 		}

@@ -2,7 +2,6 @@ package homes
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"time"
@@ -22,6 +21,10 @@ const (
 	sleeper  link = "sleeper"  // connects for each report
 	zigbee   link = "zigbee"   // behind zigbee2mqtt
 	declared link = "declared" // behind a gateway that uses discovery
+	zwave    link = "zwave"    // the same, and the state of the gateway's driver is part of its availability
+	polled   link = "polled"   // behind a script that uses discovery, and connects for each run
+	node     link = "node"     // like a plug, and declares itself with its will as its availability
+	shelly   link = "shelly"   // like a plug, and reports a hazard and its end on different topics
 )
 
 // class is what a device measures, by its name in discovery.
@@ -33,7 +36,11 @@ const (
 	smoke       class = "smoke"
 	moisture    class = "moisture"
 	door        class = "door"
+	gateway     class = "gateway" // it measures nothing
 )
+
+// gatewayNames has the name of each link's gateway, which is also its user.
+var gatewayNames = map[link]string{zigbee: "zigbee", declared: "radio", zwave: "zwave", polled: "script"}
 
 // traits are what never changes about a device.
 type traits struct {
@@ -44,9 +51,25 @@ type traits struct {
 	retainedDeclaration bool
 	availability        bool // its death is announced
 	periodic            bool // otherwise it reports only changes
+	gatewayWill         bool // it declares its gateway's will as its availability
+	expires             bool // it declares expire_after
+	offDelay            bool // it declares off_delay, and never reports the end of a hazard
 }
 
-func (t traits) behindGateway() bool { return t.link == zigbee || t.link == declared }
+func (t traits) isDetector() bool { return t.class == smoke || t.class == moisture }
+
+func (t traits) behindGateway() bool { return t.class != gateway && gatewayNames[t.link] != "" }
+
+func (t traits) staysConnected() bool { return t.link == plug || t.link == node || t.link == shelly }
+
+func (t traits) usesDiscovery() bool {
+	return t.link == node || (t.behindGateway() && t.link != zigbee)
+}
+
+// borrowsAvailability reports whether the device's only availability is that of its gateway.
+func (t traits) borrowsAvailability() bool {
+	return !t.availability && (t.gatewayWill || t.link == zwave)
+}
 
 type action string
 
@@ -59,7 +82,15 @@ const (
 	repeatCache    action = "repeat the caches"
 	redeclare      action = "redeclare"
 	rename         action = "rename"
-	remove         action = "remove"
+	remove         action = "remove"     // in its gateway
+	followSteps    action = "throw away" // as "How to remove this device" says
+	disable        action = "disable"
+	replace        action = "replace the sensor of"
+	move           action = "move the topic of"
+	reboot         action = "reboot"                  // it takes a new client ID
+	lateWill       action = "reboot with a late will" // the same, and its old connection ends later
+	shareUser      action = "share the user of"
+	loseDriver     action = "unplug the stick of" // the gateway stays connected, and declares its devices unavailable
 	watch          action = "watch"
 	watchHeat      action = "watch the temperature of"
 	watchDetectors action = "watch all detectors"
@@ -73,7 +104,7 @@ const (
 // An event that does not apply, such as a report of a dead device, does nothing. So any part of a story is a story.
 type event struct {
 	action   action
-	device   string
+	device   string        // or a gateway
 	duration time.Duration // of a wait or an outage, or the limit of a watch
 }
 
@@ -88,115 +119,6 @@ func (e event) String() string {
 type story struct {
 	devices []traits
 	events  []event
-}
-
-// generator writes the story of a seed.
-type generator struct {
-	story
-	random *rand.Rand
-}
-
-// generate returns a story of the given length, in which busy days alternate with long waits.
-func generate(seed uint64, length time.Duration) story {
-	g := generator{random: rand.New(rand.NewPCG(seed, 0))}
-	g.furnish()
-	for length > 0 {
-		length -= g.busyDays()
-		waits := []time.Duration{30 * day, 31 * day, 37 * day, 42 * day, 90 * day}
-		waits = slices.DeleteFunc(waits, func(d time.Duration) bool { return d > length })
-		d := max(length, step)
-		if len(waits) > 0 {
-			d = pick(g.random, waits...) + pick(g.random, -step, step, day)
-		}
-		g.events = append(g.events, event{action: idle, duration: d}, event{action: pick(g.random, repeatCache, restart, crash)})
-		length -= d
-	}
-	g.busyDays()
-	return g.story
-}
-
-func pick[T any](r *rand.Rand, from ...T) T { return from[r.IntN(len(from))] }
-
-func (g *generator) oneIn(n int) bool { return g.random.IntN(n) == 0 }
-
-// furnish chooses the devices, and the rules of the first day.
-func (g *generator) furnish() {
-	for _, l := range []link{plug, plug, sleeper} {
-		g.addDevice(l, temperature)
-	}
-	for _, l := range []link{zigbee, declared} {
-		for _, c := range []class{temperature, temperature, battery, smoke, moisture, door} {
-			g.addDevice(l, c)
-		}
-	}
-	for _, a := range []action{watchDetectors, watchBatteries} {
-		if !g.oneIn(4) {
-			g.events = append(g.events, event{action: a})
-		}
-	}
-}
-
-func (g *generator) addDevice(l link, c class) {
-	t := traits{
-		id: fmt.Sprintf("n%02d-%s-%s", len(g.devices), l, c), link: l, class: c,
-		retained: g.oneIn(2), retainedDeclaration: !g.oneIn(3), periodic: c == temperature || g.oneIn(5),
-	}
-	t.availability = l == plug || (t.behindGateway() && !g.oneIn(3))
-	g.devices = append(g.devices, t)
-	if g.oneIn(2) {
-		g.events = append(g.events, g.watch(t))
-	}
-}
-
-func (g *generator) watch(t traits) event {
-	limits := []time.Duration{15 * time.Hour, 25 * time.Hour, 7 * day, 35 * day}
-	if t.availability {
-		limits = append(limits, time.Hour, time.Hour, time.Hour)
-	}
-	return event{watch, t.id, pick(g.random, limits...)}
-}
-
-// busyDays adds some events, and returns how long they take.
-func (g *generator) busyDays() (length time.Duration) {
-	for range 14 {
-		t := pick(g.random, g.devices...)
-		e := event{action: pick(g.random,
-			report, hazard, hazard, hazard, allClear, allClear, die, die, die, comeBack, comeBack, repeatCache, repeatCache, redeclare,
-			rename, remove, watch, watchHeat, watchDetectors, watchBatteries, restart, crash, switchOff, idle, idle)}
-		switch e.action {
-		case report, hazard, redeclare, rename, remove:
-			e.device = t.id
-		case die:
-			e.device = g.victimOf(watch, t.id)
-		case allClear:
-			e.device = g.victimOf(hazard, t.id)
-		case comeBack:
-			e.device = g.victimOf(die, t.id)
-		case watchHeat:
-			for t.class != temperature {
-				t = pick(g.random, g.devices...)
-			}
-			e.device = t.id
-		case watch:
-			e = g.watch(t)
-		case switchOff, idle:
-			e.duration = pick(g.random, step, step, day-step, day+step)
-			length += e.duration
-		}
-		g.events = append(g.events, e)
-	}
-	return length
-}
-
-// victimOf picks a device to which the action has happened, or the other one.
-func (g *generator) victimOf(a action, other string) string {
-	ids := []string{other}
-	for _, e := range g.events {
-		if e.action == a {
-			ids = append(ids, e.device)
-		}
-	}
-	return pick(g.random, ids...)
 }
 
 // shrink drops as many events as it can while the story still fails.

@@ -1,0 +1,82 @@
+package homes
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+// The devices of the short stories.
+var (
+	freezer    = traits{id: "freezer", link: plug, class: temperature, availability: true, periodic: true}
+	garden     = traits{id: "garden", link: sleeper, class: temperature, periodic: true}
+	boiler     = traits{id: "boiler", link: node, class: temperature, retainedDeclaration: true, availability: true, periodic: true}
+	attic      = traits{id: "attic", link: shelly, class: smoke, availability: true}
+	cellar     = traits{id: "cellar", link: shelly, class: moisture, availability: true}
+	hall       = traits{id: "hall-detector", link: zigbee, class: smoke, availability: true}
+	landing    = traits{id: "landing-detector", link: zigbee, class: smoke, availability: true}
+	fridge     = traits{id: "fridge", link: declared, class: temperature, periodic: true, gatewayWill: true, expires: true}
+	porch      = traits{id: "porch", link: declared, class: temperature, periodic: true, gatewayWill: true, expires: true}
+	garage     = traits{id: "garage", link: declared, class: smoke, availability: true}
+	barn       = traits{id: "barn", link: declared, class: smoke, offDelay: true}
+	kitchen    = traits{id: "kitchen", link: zwave, class: smoke, retained: true, availability: true}
+	bathroom   = traits{id: "bathroom", link: zwave, class: moisture, retained: true}
+	workshop   = traits{id: "workshop", link: polled, class: smoke, availability: true, periodic: true}
+	greenhouse = traits{id: "greenhouse", link: polled, class: temperature, periodic: true}
+)
+
+var (
+	allDetectors = event{action: watchDetectors}
+	someHours    = event{action: idle, duration: step}
+	overADay     = event{action: idle, duration: day + step}
+)
+
+func on(id string, a action) event { return event{action: a, device: id} }
+
+// faults has a short story for each past fault, and for the false alarms that its fix could cause.
+var faults = map[string]story{
+	"replaced sensor":             {[]traits{freezer}, []event{on(freezer.id, replace), overADay}},
+	"moved sensor":                {[]traits{garden}, []event{on(garden.id, move), overADay}},
+	"alarm ends on another topic": {[]traits{attic}, []event{allDetectors, on(attic.id, hazard), on(attic.id, allClear)}},
+	"late will":                   {[]traits{boiler}, []event{{watch, boiler.id, time.Hour}, on(boiler.id, lateWill), someHours}},
+	"expired sensor":              {[]traits{fridge, porch}, []event{{watch, fridge.id, 15 * time.Hour}, on(fridge.id, die), overADay}},
+	"off delay":                   {[]traits{barn, porch}, []event{allDetectors, on(barn.id, hazard), on(barn.id, hazard)}},
+	"gateway shares its user": {
+		[]traits{hall},
+		[]event{
+			on("zigbee", shareUser), on("zigbee", reboot), allDetectors, someHours,
+			on("zigbee", lateWill), someHours, on("zigbee", reboot), someHours, on("zigbee", die),
+		},
+	},
+	"removed leak detector": {[]traits{cellar}, []event{allDetectors, on(cellar.id, hazard), on(cellar.id, followSteps)}},
+	"removed gateway":       {[]traits{hall, landing}, []event{allDetectors, on("zigbee", followSteps), someHours}},
+	"dead detectors": {
+		[]traits{hall, garage, fridge, porch, kitchen, bathroom},
+		[]event{
+			allDetectors, on(hall.id, die), on(garage.id, die), on(kitchen.id, die), someHours,
+			on(hall.id, comeBack), on(garage.id, followSteps),
+		},
+	},
+	"dead detector outlasts its gateway": {
+		[]traits{hall, landing},
+		[]event{allDetectors, on(hall.id, die), someHours, on("zigbee", reboot), on("zigbee", die), on("zigbee", comeBack)},
+	},
+	"detectors of an absent gateway": {
+		[]traits{hall, workshop, greenhouse},
+		[]event{allDetectors, on("zigbee", die), someHours, on("zigbee", comeBack), on("zigbee", disable), someHours},
+	},
+	"asking again": {[]traits{hall}, []event{allDetectors, {watch, hall.id, 7 * day}, allDetectors, on(hall.id, die), someHours}},
+	"stick fails":  {[]traits{kitchen, bathroom}, []event{allDetectors, on("zwave", loseDriver), someHours, on("zwave", comeBack)}},
+}
+
+func TestFaults(t *testing.T) {
+	program := prepare(t)
+	for name, s := range faults {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			if h := play(t, program, s); len(h.differences) > 0 {
+				t.Error(strings.Join(h.transcript, "\n"))
+			}
+		})
+	}
+}
