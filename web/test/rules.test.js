@@ -171,9 +171,43 @@ test('rules on values', async (t) => {
     await showsAll(page, 'zigbee has 2 detectors')
     await looksRight(page, 'rule-offer')
     await click(page, 'button', 'Alert me for all detectors')
-    await page.waitForSelector('.offer', { hidden: true })
+    await page.waitForSelector('.offer:not(.unwatched)', { hidden: true })
     assert.equal((await stored()).filter((it) => it.subscribe === '#').length, 2)
   })
+})
+
+test('Now names the detectors whose death is not seen, and offers to watch new ones', async (t) => {
+  const program = await Program.init('tcp')
+  const page = await visit(t, program)
+  const user = 'zigbee'
+  const { password } = await asker(page)('/access/users', 'POST', { user, kind: 'zigbee2mqtt', plain: true })
+  const gateway = await connect(program.mqtt, user, { user, password })
+  t.after(() => gateway.socket.destroy())
+  const definition = { exposes: [{ type: 'binary', name: 'smoke', property: 'smoke', access: 1 }] }
+  /** @param {string[]} names */
+  function pair(...names) {
+    const list = names.map((name) => ({ friendly_name: name, definition }))
+    gateway.publish('zigbee2mqtt/bridge/devices', JSON.stringify(list), true)
+  }
+  pair('attic', '<b>shed')
+  await openView(page, 'now')
+  await click(page, 'button', 'Alert me for all detectors')
+  await click(page, 'dialog button', 'Cancel')
+  await showsAll(page, 'You get no alert if these detectors stop working: attic, <b>shed.')
+
+  gateway.publish('zigbee2mqtt/hall/availability', '{"state":"online"}', true)
+  pair('attic', '<b>shed', 'hall')
+  await showsAll(page, 'zigbee has 3 detectors')
+  await looksRight(page, 'rule-unwatched')
+  await click(page, 'button', 'Alert me for all detectors')
+  await click(page, 'dialog button', 'Cancel')
+  await click(page, '.unwatched button', 'Dismiss')
+  await page.waitForSelector('.offer', { hidden: true })
+
+  await openView(page, 'device', 'name=hall')
+  await page.waitForSelector('#alert:checked')
+  assert.equal(await page.$eval('.alert select', (it) => it.value), '3600')
+  assert.doesNotMatch(await page.$eval('.alert select', (it) => it.textContent ?? ''), /at once/)
 })
 
 test('the dialog proposes the state that needs attention, and keeps an earlier choice', async (t) => {

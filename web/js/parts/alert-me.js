@@ -54,20 +54,20 @@ export async function askForReceiver(here, page) {
 }
 
 /**
- * Offers the alerts for a gateway's detectors, if the rule on them or the gateway's watch is missing.
+ * Offers the alerts for a gateway's detectors, if the rule on them or a watch is missing.
  *
  * @param {NonNullable<Answer<'/devices'>['unguarded']>[number]} gateway
  * @param {Page} page
  */
 export function detectorOffer(gateway, page) {
-  const dismissal = `detectors ${gateway.id}`
+  const dismissal = `detectors ${gateway.id} ${gateway.detectors}` // a further detector renews the offer
   if (isDismissed(dismissal, page.now)) return null
   async function accept() {
     const here = location.hash
     /** @type {Answer<'/devices/{device}'> | undefined} */
     const device = await page.act('GET', address('/devices/{device}', { device: gateway.id }))
     if (!device) return
-    // If only the watch is missing, the rule keeps its scope, so that no alarm is sent twice.
+    // If only watches are missing, the rule keeps its scope, so that no alarm is sent twice.
     const rule = device.rules?.find((it) => it.all === 'detectors')
     const kept = rule && { filter: rule.filter, severity: rule.severity, for: `${rule.for ?? 0}s` }
     if (await storeAlert(gateway.id, { all: 'detectors', ...kept }, page)) await askForReceiver(here, page)
@@ -87,5 +87,37 @@ export function detectorOffer(gateway, page) {
     ),
     button('Alert me for all detectors', accept),
     linkButton('Not now', hide),
+  )
+}
+
+const namedDetectors = 10
+
+/**
+ * Names the detectors that can stop working without an alert.
+ *
+ * @param {NonNullable<Answer<'/devices'>['unwatched']>} detectors
+ * @param {Page} page
+ */
+export function unwatchedDetectors(detectors, page) {
+  const dismissal = `unwatched ${detectors.map((it) => it.id).sort()}`
+  if (isDismissed(dismissal, page.now)) return null
+  const hide = () => {
+    dismiss({ dismissal }, page.now)
+    page.draw()
+  }
+  const isOne = detectors.length === 1
+  return h(
+    'section.offer.unwatched',
+    { key: 'unwatched' },
+    h(
+      'p',
+      `You get no alert if ${isOne ? 'this detector stops' : 'these detectors stop'} working: `,
+      detectors.slice(0, namedDetectors).map((it, i) => [i > 0 && ', ', deviceLink(page, it)]),
+      detectors.length > namedDetectors ? ' and others. ' : '. ',
+      isOne
+        ? 'Test it regularly, or turn on an alert on its page.'
+        : 'Test them regularly, or turn on an alert on their pages.',
+    ),
+    linkButton('Dismiss', hide),
   )
 }

@@ -129,7 +129,7 @@ function watchLine({ it, page, store }) {
   const [shown, set] = setting(`watch ${it.id}`, stored, send, page)
   const on = shown !== false
   const silent = on ? shown : (page.memory.limit ?? usualLimit(it))
-  const atOnce = it.alert?.kind === 'online' ? [0] : [] // such a device says when it is gone
+  const atOnce = it.alert?.kind === 'online' && !isBehindGateway(it) ? [0] : [] // such a device says when it is gone
   return switchLine(
     'alert',
     text,
@@ -144,9 +144,12 @@ function watchLine({ it, page, store }) {
   )
 }
 
+/** @param {Device} it */
+const isBehindGateway = (it) => ['zigbee', 'declared'].includes(it.type)
+
 /** The limit that a new watch suggests, in seconds. @param {Device} it */
 function usualLimit(it) {
-  const quiet = it.usual_period ?? (['zigbee', 'declared'].includes(it.type) ? Infinity : 0) // a battery may report once a day
+  const quiet = it.usual_period ?? (isBehindGateway(it) ? Infinity : 0) // a battery may report once a day
   return limits.find((limit) => limit >= Math.max(15 * 60, 3 * quiet)) ?? limits[limits.length - 1]
 }
 

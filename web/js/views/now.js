@@ -2,7 +2,7 @@ import { get, later } from '../api.js'
 import { concernQueries, concerns, homeSize, isFleet, showDismissed } from '../concerns.js'
 import { h } from '../dom.js'
 import { plural } from '../format.js'
-import { detectorOffer } from '../parts/alert-me.js'
+import { detectorOffer, unwatchedDetectors } from '../parts/alert-me.js'
 import { button, linkButton } from '../parts/controls.js'
 import { join, listed, probeList, probeQueries } from '../parts/probe-list.js'
 import { view } from '../view.js'
@@ -84,6 +84,7 @@ export default view({
       hazards.length ? hazards : heading(title, [lead, lowBatteries(some, page.now)], add && addDevice(page)),
       rows,
       devices?.unguarded?.slice(0, 1).map((it) => detectorOffer(it, page)),
+      devices?.unwatched && unwatchedDetectors(devices.unwatched, page),
       h(
         'div.columns',
         { key: 'columns' },
