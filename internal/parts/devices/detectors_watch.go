@@ -4,15 +4,14 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/base/reading"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
 	"github.com/myelin-mqtt/myelin/internal/observe/declared"
-	monitorpart "github.com/myelin-mqtt/myelin/internal/parts/monitor"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/topic"
 )
@@ -26,7 +25,10 @@ type UnwatchedDetector struct {
 	Name string `json:"name"`
 }
 
-const maxUnwatched = 100
+const (
+	maxUnwatched  = 100
+	detectorLimit = time.Hour // until the watch of an offline detector fails
+)
 
 // detector is a device that can report a hazard.
 type detector struct {
@@ -123,13 +125,14 @@ func (a *API) spaceForDetectors() int {
 func (a *API) watchDetectors(ctx context.Context, r *roster, filter string) (note string, _ error) {
 	missing := slices.DeleteFunc(a.detectorsInUse(r), func(d detector) bool { return !d.needsWatch() || !d.sendsOn(filter) })
 	space := min(a.spaceForDetectors(), len(missing))
+	var watches []monitor.StoredProbe
 	for _, d := range missing[:space] {
-		p := a.watchOf(r, d.entry)
-		p.Kind = "online"
-		p.Interval = watchInterval
-		if err := a.addWatch(ctx, p, "detector "+fault.Quote(d.name)); err != nil {
-			return "", err
-		}
+		watches = append(watches, a.detectorWatch(r, d.entry))
+	}
+	if err := a.monitor.StoreProbes(ctx, watches); err != nil {
+		problem := api.ProblemOf(err)
+		problem.Detail = "the rule is stored, but not all watches on the detectors: " + problem.Detail
+		return "", problem
 	}
 	if left := len(missing) - space; left > 0 {
 		note = phrase.Plural(left, "detector remains", "detectors remain") + " without a watch, because too many probes are stored"
@@ -137,15 +140,18 @@ func (a *API) watchDetectors(ctx context.Context, r *roster, filter string) (not
 	return note, nil
 }
 
-// addWatch stores a watch that comes with a rule, unless another request was first.
-func (a *API) addWatch(ctx context.Context, p monitorpart.ProbeParams, device string) error {
-	_, err := a.monitor.StoreProbe(ctx, false, func() (monitorpart.ProbeParams, error) { return p, nil })
-	if _, exists := a.storedProbes()[p.Name]; err == nil || exists {
-		return nil
+// detectorWatch returns the watch that a rule for all detectors gives to one of them. It includes what API.complete
+// would add, because that builds a roster for each probe.
+func (a *API) detectorWatch(r *roster, e *entry) monitor.StoredProbe {
+	w := a.watchOf(r, e)
+	p := monitor.StoredProbe{
+		Name: w.Name, Kind: "online", Interval: watchInterval, Subscribe: w.Subscribe, Silent: detectorLimit, Device: w.Device,
+		Address: e.rare.address,
 	}
-	problem := api.ProblemOf(err)
-	problem.Detail = "the rule is stored, but not the watch on the " + device + ": " + problem.Detail
-	return problem
+	if p.WatchesDeclared() {
+		p.Field = []string{probe.AnyField}
+	}
+	return p
 }
 
 // coverage returns where asking for all detectors would add an alert, and the detectors with a rule whose death would

@@ -10,6 +10,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
 	"github.com/myelin-mqtt/myelin/internal/observe/declared"
+	monitorpart "github.com/myelin-mqtt/myelin/internal/parts/monitor"
+	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
@@ -82,13 +84,16 @@ func (a *API) watchGateways(ctx context.Context, r *roster, filter string) error
 			continue
 		}
 		p := a.watchOf(r, e)
-		p.Interval = watchInterval
+		p.Interval = watchInterval.String()
 		p.Silent = restartLimit.String()
 		if e.connectsForEachRun() || a.isInShortRun(r, e) {
 			p.Silent = runLimit.String()
 		}
-		if err := a.addWatch(ctx, p, "gateway "+fault.Quote(e.name)); err != nil {
-			return err
+		_, err := a.monitor.StoreProbe(ctx, false, func() (monitorpart.ProbeParams, error) { return p, nil })
+		if err != nil && a.lacksWatch(r, e, a.storedProbes()) { // otherwise another request was first
+			problem := api.ProblemOf(err)
+			problem.Detail = "the rule is stored, but not the watch on the gateway " + fault.Quote(e.name) + ": " + problem.Detail
+			return problem
 		}
 	}
 	return nil

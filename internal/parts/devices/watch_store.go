@@ -13,7 +13,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
-const watchInterval = "30s"
+const watchInterval = 30 * time.Second
 
 type watchIn struct {
 	Device   string `json:"device,omitempty" use:"arg" doc:"Name or id of a listed device."`
@@ -81,7 +81,7 @@ func (a *API) detectorWatchOf(ctx context.Context, s *api.Server, in *watchIn) (
 
 // hasDefaults reports whether the watch of a detector has the default limit and interval.
 func hasDefaults(p monitor.StoredProbe) bool {
-	return p.Silent == time.Hour && p.Interval.String() == watchInterval
+	return p.Silent == detectorLimit && p.Interval == watchInterval
 }
 
 func (a *API) storeWatchOrRule(ctx context.Context, s *api.Server, in *watchIn) (monitorpart.AddedProbe, error) {
@@ -114,7 +114,7 @@ func (a *API) storeWatchOrRule(ctx context.Context, s *api.Server, in *watchIn) 
 				"add its topics to history.topics, or give value and silent")
 		}
 		p := a.watchOf(r, e)
-		p.Interval = cmp.Or(in.Interval, watchInterval)
+		p.Interval = cmp.Or(in.Interval, watchInterval.String())
 		p.Silent = cmp.Or(in.Silent, p.Silent)
 		if isOfDetector && r.hasOwnAvailability(e) { // it stays quiet while its gateway is offline
 			p.Kind = old.Kind

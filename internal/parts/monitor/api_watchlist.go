@@ -254,6 +254,23 @@ func (a *API) StoreProbe(ctx context.Context, replace bool, describe func() (Pro
 	})
 }
 
+// StoreProbes stores the probes whose names are free, and reloads the monitor only once. It stops at the first error.
+// Unlike StoreProbe, it does not call Complete.
+func (a *API) StoreProbes(ctx context.Context, all []monitor.StoredProbe) error {
+	_, err := withWatchlist(ctx, a, func(w watcher) (none api.None, _ error) {
+		for _, p := range all {
+			if _, err := w.monitor.CheckProbe(p); err != nil {
+				return none, validationProblem(err)
+			}
+			if err := w.Probes.Put(ctx, w.by, p.Name, p, false); err != nil && w.Probes.ByName()[p.Name].Name == "" {
+				return none, err
+			}
+		}
+		return none, nil
+	})
+	return err
+}
+
 func removeProbe(ctx context.Context, w watcher, in *probeIn) (api.RemovedName, error) {
 	return api.RemovedName{Removed: in.Probe}, w.Probes.Remove(ctx, w.by, in.Probe)
 }
