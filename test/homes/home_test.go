@@ -206,6 +206,9 @@ func (h *home) happenTo(d *device, e event) {
 		h.declare(d)
 		h.report(d)
 	case watch:
+		if d.implied {
+			d.relimited = h.now()
+		}
 		d.implied = false
 		d.watched = h.now()
 		d.limit = e.duration

@@ -51,14 +51,16 @@ type device struct {
 	lapsed   bool      // its off_delay has ended the hazard that it has last reported
 	changed  time.Time // when its sensor was replaced, or moved to another topic
 
-	gateway *device // nil if it connects itself
-	stalled bool    // this gateway counts as dead, but is connected
-	outages outages // of this gateway, without the current one
+	gateway *device   // nil if it connects itself
+	enabled time.Time // when this gateway's user was last enabled
+	stalled bool      // this gateway counts as dead, but is connected
+	outages outages   // of this gateway, without the current one
 
-	watched  time.Time // when its watch was added
-	limit    time.Duration
-	implied  bool // the watch came with the rule for all detectors
-	heatRule bool
+	watched   time.Time // when its watch was added
+	limit     time.Duration
+	implied   bool      // the watch came with the rule for all detectors
+	relimited time.Time // when the owner replaced such a watch
+	heatRule  bool
 }
 
 func (d *device) alive() bool { return d.died.IsZero() && !d.removed }
@@ -155,8 +157,14 @@ func (m *model) overdue(d *device, since, now time.Time) (allowed, required bool
 	certain := absent - m.outages.since(since)
 	if d.gateway != nil { // its outages may count or not
 		certain -= d.gateway.outages.since(since)
+		// Disabling a gateway ends the alerts of its detectors, so their limits may begin again when it is enabled.
+		if d.gateway.enabled.After(since) {
+			certain = min(certain, now.Sub(d.gateway.enabled)-m.outages.since(d.gateway.enabled))
+		}
 	}
-	return absent-m.outages.since(later) > d.limit-soon, certain > d.limit+soon
+	// A longer limit need not end an alert, because the detector is still dead.
+	wasDue := d.relimited.Sub(since) > detectorLimit-soon
+	return wasDue || absent-m.outages.since(later) > d.limit-soon, certain > d.limit+soon
 }
 
 // dueWhileCutOff is like due, for a watched device whose gateway is down. The gateway's alert stands for its devices,

@@ -16,6 +16,7 @@ func (h *home) disable(d *device) {
 func (h *home) enable(d *device) {
 	if d.disabled {
 		d.disabled = false
+		d.enabled = h.now()
 		h.call("POST", "access/users/"+d.id+"/enable", object{}, nil)
 	}
 }
