@@ -52,7 +52,9 @@ func (g *generator) furnish() {
 	g.addDevice(shelly, pick(g.random, smoke, moisture))
 	g.addDevice(polled, temperature)
 	g.addDevice(polled, smoke)
-	if g.oneIn(3) { // known fault: a gateway's watch misses its death if it begins to share its user later
+	// Known faults: a watch misses the death of a gateway that begins to share its user later, and a gateway that uses
+	// discovery leaves a ghost if it shares its user and restarts.
+	if g.oneIn(3) {
 		g.events = append(g.events, event{action: shareUser, device: gatewayNames[zigbee]})
 	}
 	for _, a := range []action{watchDetectors, watchBatteries} {

@@ -155,6 +155,12 @@ func (m *model) overdue(d *device, since, now time.Time) (allowed, required bool
 	later := slices.MaxFunc([]time.Time{since, d.watched}, time.Time.Compare)
 	absent := now.Sub(since)
 	certain := absent - m.outages.since(since)
+	// For the same reason, a new watch may count from the broker's last start.
+	for _, o := range m.outages {
+		if o.to.After(since) && o.to.Before(d.watched) {
+			certain = now.Sub(o.to) - m.outages.since(o.to)
+		}
+	}
 	if d.gateway != nil { // its outages may count or not
 		certain -= d.gateway.outages.since(since)
 		// Disabling a gateway ends the alerts of its detectors, so their limits may begin again when it is enabled.
