@@ -41,7 +41,7 @@ func newZigbeeHome(t *testing.T, replacements ...string) *zigbeeHome {
 	bridge := add("zigbee", "zigbee2mqtt")
 	h := &zigbeeHome{t: t, broker: b, hass: add("hass", "home-assistant"), dir: t.TempDir(), log: new(logBuffer)}
 	settings := strings.NewReplacer(append(replacements, "/app/data", h.dir)...).Replace(bridge.Settings) +
-		"version: 5\nhomeassistant: {enabled: true}\ndevices: {'0x00124b0000000002': {friendly_name: attic}}\n"
+		"version: 5\nhomeassistant: {enabled: true}\ndevices:\n  '0x00124b0000000002': {friendly_name: attic}\n"
 	err := errors.Join(os.WriteFile(filepath.Join(h.dir, "myelin-ca.pem"), []byte(bridge.CA), 0o600),
 		os.WriteFile(filepath.Join(h.dir, "configuration.yaml"), []byte(settings), 0o600),
 		os.WriteFile(filepath.Join(h.dir, "database.db"), fmt.Appendf(nil, database, time.Now().UnixMilli()), 0o600))

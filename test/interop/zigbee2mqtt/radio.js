@@ -1,5 +1,5 @@
 // Replaces the radio of zigbee2mqtt. All else is the real program. The network has the devices of database.db. On
-// SIGUSR2, the device with the network address 1 reports a temperature.
+// SIGUSR2, the device with the network address 1 reports a temperature. On SIGALRM, the one with 2 reports smoke.
 const { EventEmitter } = require("node:events");
 const { Zcl } = require("zigbee-herdsman");
 const { Adapter } = require("zigbee-herdsman/dist/adapter");
@@ -16,10 +16,19 @@ const radio = Object.assign(new EventEmitter(), {
 });
 Adapter.create = async () => radio;
 
+function receive(address, cluster, bytes) {
+  const data = Buffer.from(bytes);
+  const header = Zcl.Header.fromBuffer(data);
+  const clusterID = cluster.ID;
+  radio.emit("zclPayload", { clusterID, header, data, address, endpoint: 1, destinationEndpoint: 1, groupID: 0, linkquality: 90 });
+}
+
 let sequence = 0;
 process.on("SIGUSR2", () => {
-  const data = Buffer.from([0x18, ++sequence, 0x0a, 0x00, 0x00, 0x29, 0x66, 0x08]); // a report of 21.5 degrees
-  const header = Zcl.Header.fromBuffer(data);
-  const clusterID = Zcl.Clusters.msTemperatureMeasurement.ID;
-  radio.emit("zclPayload", { clusterID, header, data, address: 1, endpoint: 1, destinationEndpoint: 1, groupID: 0, linkquality: 90 });
+  sequence++;
+  receive(1, Zcl.Clusters.msTemperatureMeasurement, [0x18, sequence, 0x0a, 0x00, 0x00, 0x29, 0x66, 0x08]); // a report of 21.5 degrees
+});
+process.on("SIGALRM", () => {
+  sequence++;
+  receive(2, Zcl.Clusters.ssIasZone, [0x19, sequence, 0x00, 0x01, 0x00, 0x00, 0x17, 0x00, 0x00]); // a zone status with alarm 1
 });
