@@ -94,6 +94,19 @@ var intendedDifferences = []difference{
 		guide:   "keeps listing a refused client",
 		changes: []string{"client trouble: [refused] was nothing, is a row"},
 	},
+	{
+		release: "4f0ab76b",
+		reason:  "a large machine can run more handshakes, and an explicit 1024 must stay 1024",
+		guide:   "The configuration shows this default as 0",
+		changes: []string{"broker config: [limits.max_handshakes].… was '1024', is '0'"},
+	},
+	{
+		release: "4f0ab76b",
+		only:    true,
+		reason:  "a removed device must leave no value that a rule still matches",
+		guide:   "also clear its unretained values",
+		changes: []string{"device show plug: [plug].removal[…", "device show porch: [porch].removal[#3] was nothing, is a row"},
+	},
 }
 
 // newSetting is a change that needs no reason, like a new field.
