@@ -2,6 +2,7 @@ package devices
 
 import (
 	"slices"
+	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
@@ -88,6 +89,29 @@ func (r *roster) lastValueBehind(gateway *entry, values declared.Values) (last i
 		}
 	}
 	return last
+}
+
+// lateWillLimit is how long after a restart the broker may publish the will of the old connection, whose keep alive must
+// expire first.
+const lateWillLimit = 20 * time.Minute
+
+// overruleLateWills takes back a shared "offline" that arrived soon after a gateway had connected, if values of its
+// devices have followed. A will has no sender, so nothing else shows that it belongs to the old connection.
+func (j *declaredJoin) overruleLateWills(gateway *entry, devices []entry) {
+	if !gateway.Connected {
+		return
+	}
+	lastValue := j.lastValueBehind(gateway, j.values)
+	connected := timeOf(gateway.began)
+	for i := range devices {
+		for _, v := range j.sharedAvailability(&devices[i], j.values) {
+			isSoonAfter := !v.At.Before(connected) && v.At.Sub(connected) < lateWillLimit
+			if isOff(v) && isSoonAfter && lastValue > v.At.Unix() {
+				v.Text = declared.On // j.values holds copies
+				v.Changed = connected
+			}
+		}
+	}
 }
 
 // mayBeOldWill reports whether an "offline" of a connected gateway may be the will of an earlier connection. If it is
