@@ -48,6 +48,10 @@ var faults = map[string]story{
 			on("zigbee", lateWill), someHours, on("zigbee", reboot), someHours, on("zigbee", die),
 		},
 	},
+	"watched gateway begins to share its user": {
+		[]traits{hall},
+		[]event{allDetectors, on("zigbee", shareUser), someHours, allDetectors, on("zigbee", die), someHours},
+	},
 	"removed leak detector": {[]traits{cellar}, []event{allDetectors, on(cellar.id, hazard), on(cellar.id, followSteps)}},
 	"removed gateway":       {[]traits{hall, landing}, []event{allDetectors, on("zigbee", followSteps), someHours}},
 	"dead detectors": {

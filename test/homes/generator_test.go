@@ -52,8 +52,7 @@ func (g *generator) furnish() {
 	g.addDevice(shelly, pick(g.random, smoke, moisture))
 	g.addDevice(polled, temperature)
 	g.addDevice(polled, smoke)
-	// Known faults: a watch misses the death of a gateway that begins to share its user later, and a gateway that uses
-	// discovery leaves a ghost if it shares its user and restarts.
+	// Known fault: a gateway that uses discovery leaves a ghost if it shares its user and restarts.
 	if g.oneIn(3) {
 		g.events = append(g.events, event{action: shareUser, device: gatewayNames[zigbee]})
 	}
@@ -61,6 +60,9 @@ func (g *generator) furnish() {
 		if !g.oneIn(4) {
 			g.events = append(g.events, event{action: a})
 		}
+	}
+	if g.oneIn(3) { // by now it may have a watch
+		g.events = append(g.events, event{action: shareUser, device: gatewayNames[zigbee]})
 	}
 }
 

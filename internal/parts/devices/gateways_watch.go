@@ -60,11 +60,15 @@ func (a *API) lacksWatch(r *roster, e *entry, stored map[string]monitor.StoredPr
 }
 
 // isRetiredGateway reports whether a watched gateway's user is disabled or removed. Of the watches on users, only those
-// that watchGateways would store have an address.
+// on gateways have an address.
 func (a *API) isRetiredGateway(id string) bool {
 	name, isUser := strings.CutPrefix(id, "user:")
 	u := storedUser(a.table, name)
-	return isUser && (u == nil || u.Disabled) && a.storedProbes()[monitor.WatchPrefix+name].Address != ""
+	if !isUser || (u != nil && !u.Disabled) {
+		return false
+	}
+	p := a.storedProbes()[monitor.WatchPrefix+name]
+	return p.Address != "" && isGatewayLimit(p.Silent)
 }
 
 // isRetiredClient is isRetiredGateway for a gateway that shares a disabled user. limit is that of its watch.

@@ -154,6 +154,35 @@ func (r *roster) followRenames(stored map[string]monitor.StoredProbe) {
 			}
 		}
 	}
+	r.followSharedUsers(stored)
+}
+
+// followSharedUsers moves the watch of a gateway from its user to its client while another client shares that user and
+// would keep it online. The watch stays if the client has one of its own, or if the user has several gateways.
+func (r *roster) followSharedUsers(stored map[string]monitor.StoredProbe) {
+	clients := map[int32][]int32{} // the gateways, by group
+	for _, i := range r.gateways {
+		if e := &r.all[i]; e.source == fromClient && e.parent != 0 {
+			clients[e.parent-1] = append(clients[e.parent-1], i)
+		}
+	}
+	for group, gateways := range clients {
+		user := &r.all[group]
+		if len(gateways) > 1 || stored[monitor.WatchPrefix+user.name].Address == "" {
+			continue
+		}
+		i := gateways[0]
+		_, hasWatch := stored[monitor.WatchPrefix+r.all[i].id()]
+		if !hasWatch && !slices.Contains(slices.Collect(maps.Values(r.renamed)), i) {
+			r.renamed[user.id()] = i
+		}
+	}
+}
+
+// hasWatchOfUser reports whether followSharedUsers has given a client the watch of its user.
+func (r *roster) hasWatchOfUser(e *entry) bool {
+	i, isMoved := r.renamed["user:"+e.User]
+	return isMoved && e.source == fromClient && r.all[i].id() == e.id()
 }
 
 // watchedAs returns the index of the device for which a watch was stored under the given id, or -1.
@@ -168,14 +197,15 @@ func (r *roster) watchedAs(id string) int32 {
 // lastingAddress returns the first of the lastingAddresses of the device that p watches, or "".
 func (a *API) lastingAddress(ctx context.Context, s *api.Server, p *monitor.StoredProbe) (string, error) {
 	id := p.Watches()
-	if id == "" || (strings.HasPrefix(id, "user:") && !isGatewayLimit(p.Silent)) {
+	isPlainUser := strings.HasPrefix(id, "user:") && !isGatewayLimit(p.Silent)
+	if id == "" || (isPlainUser && a.storedProbes()[p.Name].Address == "") {
 		return "", nil
 	}
 	r, err := a.roster(ctx, s, 0)
 	if err != nil {
 		return "", err
 	}
-	if i := r.watchedAs(id); i >= 0 {
+	if i := r.watchedAs(id); i >= 0 && (!isPlainUser || r.hasWatchOfUser(&r.all[i])) {
 		return cmp.Or(r.lastingAddresses(&r.all[i])...), nil
 	}
 	return "", nil

@@ -156,7 +156,10 @@ func (a *API) watchOf(r *roster, e *entry) monitorpart.ProbeParams {
 			p.Name = monitor.WatchPrefix + "client:" + name
 		}
 	case fromClient:
-		if e.asGateway() != nil {
+		if r.hasWatchOfUser(e) {
+			p.Device = e.User
+			p.Name = monitor.WatchPrefix + e.User
+		} else if e.asGateway() != nil {
 			p.Device = a.watchName(r, e)
 			p.Name = monitor.WatchPrefix + "client:" + p.Device
 		}
