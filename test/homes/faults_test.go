@@ -52,6 +52,10 @@ var faults = map[string]story{
 		[]traits{hall},
 		[]event{allDetectors, on("zigbee", shareUser), someHours, allDetectors, on("zigbee", die), someHours},
 	},
+	"disabled shared user": {
+		[]traits{hall},
+		[]event{on("zigbee", shareUser), someHours, on("zigbee", disable), on("zigbee", comeBack)},
+	},
 	"removed leak detector": {[]traits{cellar}, []event{allDetectors, on(cellar.id, hazard), on(cellar.id, followSteps)}},
 	"removed gateway":       {[]traits{hall, landing}, []event{allDetectors, on("zigbee", followSteps), someHours}},
 	"dead detectors": {

@@ -145,10 +145,6 @@ func (g *generator) troubleGateway() (length time.Duration) {
 	switch a {
 	case loseDriver:
 		name = gatewayNames[zwave]
-	case disable:
-		if slices.Contains(g.events, event{action: shareUser, device: name}) { // known fault: its devices stay online
-			a = die
-		}
 	case lateWill:
 		if name == gatewayNames[declared] { // known fault: the devices that share its will stay offline
 			a = reboot

@@ -124,6 +124,9 @@ func (r *roster) networkOf(b *broker.Broker, base string, last *visit) network {
 	switch {
 	case n.sender >= 0 && r.all[n.sender].Connected: // its state may be a late will
 		n.reachable = true
+	case n.sender >= 0 && last.Ended != 0 && n.reachable && !hasReturned: // a disabled user leaves no will
+		n.reachable = false
+		n.lostAt = last.Ended / 1000
 	case n.sender < 0 && last.Ended != 0 && last.UserID != 0 && !hasReturned:
 		n.isRemoved = true
 		n.reachable = false
