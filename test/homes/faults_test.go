@@ -19,6 +19,8 @@ var (
 	porch      = traits{id: "porch", link: declared, class: temperature, periodic: true, gatewayWill: true, expires: true}
 	garage     = traits{id: "garage", link: declared, class: smoke, availability: true}
 	barn       = traits{id: "barn", link: declared, class: smoke, offDelay: true}
+	shed       = traits{id: "shed", link: declared, class: smoke, gatewayWill: true, expires: true, periodic: true}
+	loft       = traits{id: "loft", link: declared, class: smoke, gatewayWill: true}
 	kitchen    = traits{id: "kitchen", link: zwave, class: smoke, retained: true, availability: true}
 	bathroom   = traits{id: "bathroom", link: zwave, class: moisture, retained: true}
 	workshop   = traits{id: "workshop", link: polled, class: smoke, availability: true, periodic: true}
@@ -55,6 +57,14 @@ var faults = map[string]story{
 	"disabled shared user": {
 		[]traits{hall},
 		[]event{on("zigbee", shareUser), someHours, on("zigbee", disable), on("zigbee", comeBack)},
+	},
+	"late will of a gateway": {
+		[]traits{fridge, porch, garage, hall},
+		[]event{allDetectors, on("radio", lateWill), on("zigbee", lateWill), someHours},
+	},
+	"late will of a gateway with detectors": {
+		[]traits{shed, loft},
+		[]event{allDetectors, on("radio", lateWill), someHours},
 	},
 	"removed leak detector": {[]traits{cellar}, []event{allDetectors, on(cellar.id, hazard), on(cellar.id, followSteps)}},
 	"removed gateway":       {[]traits{hall, landing}, []event{allDetectors, on("zigbee", followSteps), someHours}},

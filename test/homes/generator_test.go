@@ -142,13 +142,8 @@ func (g *generator) busyDays() (length time.Duration) {
 func (g *generator) troubleGateway() (length time.Duration) {
 	name := gatewayNames[pick(g.random, zigbee, zigbee, declared, zwave)]
 	a := pick(g.random, die, die, die, reboot, reboot, reboot, lateWill, loseDriver, loseDriver, disable, followSteps)
-	switch a {
-	case loseDriver:
+	if a == loseDriver {
 		name = gatewayNames[zwave]
-	case lateWill:
-		if name == gatewayNames[declared] { // known fault: the devices that share its will stay offline
-			a = reboot
-		}
 	}
 	g.events = append(g.events, event{action: a, device: name})
 	if a != die && a != loseDriver && a != disable {
