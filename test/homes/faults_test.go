@@ -66,6 +66,13 @@ var faults = map[string]story{
 		[]traits{shed, loft},
 		[]event{allDetectors, on("radio", lateWill), someHours},
 	},
+	"declaring gateway shares its user": {
+		[]traits{loft, porch, barn},
+		[]event{
+			on("radio", shareUser), allDetectors, someHours, on("radio", reboot), someHours, on(barn.id, report),
+			on("radio", reboot), someHours, on("radio", die), on("radio", comeBack),
+		},
+	},
 	"removed leak detector": {[]traits{cellar}, []event{allDetectors, on(cellar.id, hazard), on(cellar.id, followSteps)}},
 	"removed gateway":       {[]traits{hall, landing}, []event{allDetectors, on("zigbee", followSteps), someHours}},
 	"dead detectors": {

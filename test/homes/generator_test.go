@@ -52,9 +52,8 @@ func (g *generator) furnish() {
 	g.addDevice(shelly, pick(g.random, smoke, moisture))
 	g.addDevice(polled, temperature)
 	g.addDevice(polled, smoke)
-	// Known fault: a gateway that uses discovery leaves a ghost if it shares its user and restarts.
 	if g.oneIn(3) {
-		g.events = append(g.events, event{action: shareUser, device: gatewayNames[zigbee]})
+		g.events = append(g.events, event{action: shareUser, device: gatewayNames[pick(g.random, zigbee, declared)]})
 	}
 	for _, a := range []action{watchDetectors, watchBatteries} {
 		if !g.oneIn(4) {
@@ -62,7 +61,7 @@ func (g *generator) furnish() {
 		}
 	}
 	if g.oneIn(3) { // by now it may have a watch
-		g.events = append(g.events, event{action: shareUser, device: gatewayNames[zigbee]})
+		g.events = append(g.events, event{action: shareUser, device: gatewayNames[pick(g.random, zigbee, declared)]})
 	}
 }
 
@@ -144,6 +143,11 @@ func (g *generator) troubleGateway() (length time.Duration) {
 	a := pick(g.random, die, die, die, reboot, reboot, reboot, lateWill, loseDriver, loseDriver, disable, followSteps)
 	if a == loseDriver {
 		name = gatewayNames[zwave]
+	}
+	// Known fault: if the broker restarts while such a gateway is down, its devices do not show as unknown.
+	isShared := slices.Contains(g.events, event{action: shareUser, device: name})
+	if isShared && name == gatewayNames[declared] && (a == die || a == disable) {
+		a = reboot
 	}
 	g.events = append(g.events, event{action: a, device: name})
 	if a != die && a != loseDriver && a != disable {

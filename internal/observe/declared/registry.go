@@ -138,7 +138,9 @@ func (r *Registry) Put(m *current.Message, from current.Sender) error {
 	sender := ownerOf(from)
 	for _, old := range r.topics[m.Topic] {
 		saysLess := sender == "" || (from.User == "" && old.From.User != "")
-		if old.Hash == hash && (old.owner.name == sender || saysLess) {
+		// Among the clients of a stored user, only the identifier tells which one has the device.
+		hasNewClient := from.UserID != 0 && from.Client != old.From.Client && m.Millis > old.Millis
+		if old.Hash == hash && ((old.owner.name == sender && !hasNewClient) || saysLess) {
 			return nil
 		}
 	}
