@@ -91,8 +91,8 @@ func (r *roster) lastValueBehind(gateway *entry, values declared.Values) (last i
 	return last
 }
 
-// lateWillLimit is how long after a restart the broker may publish the will of the old connection, whose keep alive must
-// expire first.
+// lateWillLimit is how long after a restart the broker may publish the will of the old connection, whose keep alive
+// must expire first.
 const lateWillLimit = 20 * time.Minute
 
 // overruleLateWills takes back a shared "offline" that arrived soon after a gateway had connected, if values of its
