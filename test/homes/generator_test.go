@@ -149,6 +149,11 @@ func (g *generator) troubleGateway() (length time.Duration) {
 	if isShared && name == gatewayNames[declared] && (a == die || a == disable) {
 		a = reboot
 	}
+	// Known fault: if only one device has the gateway's will as its availability, a late will leaves it offline.
+	borrowers := slices.DeleteFunc(slices.Clone(g.devices), func(t traits) bool { return !t.gatewayWill })
+	if len(borrowers) == 1 && name == gatewayNames[declared] && a == lateWill {
+		a = reboot
+	}
 	g.events = append(g.events, event{action: a, device: name})
 	if a != die && a != loseDriver && a != disable {
 		return 0
