@@ -59,6 +59,7 @@ type device struct {
 	gaps    [7]uint32     // last intervals between messages in ms, oldest first; 0 if unknown
 	unclear bool          // its state message was not understood
 	step    uint8         // see noteAbsence
+	retired bool          // it was retired, and has not been present since
 	sighted time.Duration // listening time of the last run of a watch; 0 before the first
 	stored  durableState  // as last written to the file
 }

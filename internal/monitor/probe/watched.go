@@ -75,10 +75,11 @@ func watch(ctx context.Context, r *Run) error {
 	}
 	d.sighted = t.time(now)
 	if x.Retired {
-		r.Result.DeviceRetired = true
+		d.retired = true
 		d.Reported = false
 		d.Listened = t.time(now)
 	}
+	r.Result.DeviceRetired = d.retired
 	gone := t.time(now) - d.Listened - now.Sub(cmp.Or(x.At, now))
 	if !x.Present && !x.Covered && !x.Paused && gone > r.Silent {
 		d.Reported = true
@@ -112,6 +113,7 @@ func (t *deviceTable) noteSighting(name string, d *device, x *Sighting, now time
 	if x.Present || wasBack {
 		t.noteRecovery(name, d, now.Sub(time.UnixMilli(cmp.Or(d.Away, now.UnixMilli()))))
 		d.Away = 0
+		d.retired = false
 	}
 	switch {
 	case x.Present:

@@ -59,10 +59,15 @@ func (r *roster) reportingSince(e *entry, started time.Time) time.Time {
 	return timeOf(max(started.Unix(), g.began, g.asGateway().availableSince))
 }
 
-// isReportedOffline reports whether a working gateway says that the device is offline. A gateway that has just started
-// may not have reached its devices yet.
+// isReportedOffline reports whether a working gateway says that the device is offline.
 func (r *roster) isReportedOffline(e *entry, started time.Time) bool {
-	if !e.isBehindGateway() || e.told != judge.Offline || e.rare.cutOff {
+	return e.told == judge.Offline && r.hasWorkingGateway(e, started)
+}
+
+// hasWorkingGateway reports whether the gateway of a device can tell its state. A gateway that has just started may not
+// have reached its devices yet.
+func (r *roster) hasWorkingGateway(e *entry, started time.Time) bool {
+	if !e.isBehindGateway() || e.rare.cutOff {
 		return false
 	}
 	if g := r.gatewayOf(e); g != nil && g.asGateway() != nil {
@@ -95,9 +100,10 @@ func (a *API) sightDetector(r *roster, e *entry, x *probe.Sighting) {
 	isUntracked := e.source == fromZigbee && !r.hasOwnAvailability(e)
 	x.Retired = isUntracked || e.rare.isGatewayRemoved || (g != nil && g.isDisabled())
 	x.Present = x.Present && !x.Retired
-	x.Paused = !x.Present && !r.isReportedOffline(e, a.started)
+	isMissing := e.told == judge.Offline || e.rare.hasExpired
+	x.Paused = !x.Present && !(isMissing && r.hasWorkingGateway(e, a.started))
 	x.BrokerStart = r.reportingSince(e, a.started)
-	x.OnlySilent = false
+	x.OnlySilent = e.rare.hasExpired
 	if x.Paused {
 		x.Availability = nil
 	}

@@ -365,3 +365,20 @@ func TestDetectorsLeaveSpaceForOtherProbes(t *testing.T) {
 		h.expectCoverage("offered [], unwatched [f g h]")
 	})
 }
+
+func TestADetectorWhoseValuesHaveExpired(t *testing.T) {
+	inDetectorHome(t, func(h *detectorHome) {
+		h.startZWave("zwave", true, "attic")
+		h.send("zwave", "homeassistant/binary_sensor/hall/config", `{"device_class": "smoke", "state_topic": "zwave/hall",
+			"unique_id": "hall", "availability_topic": "zwave/hall/status", "expire_after": 600,
+			"device": {"identifiers": ["hall"], "name": "hall"}}`)
+		h.send("zwave", "zwave/hall/status", "online")
+		h.send("zwave", "zwave/hall", "OFF")
+		h.pass(2)
+		h.askForAll()
+		h.pass(30)
+		h.expect("within its limit")
+		h.pass(120)
+		h.expect("silent", "firing device declared:hub/hall")
+	})
+}

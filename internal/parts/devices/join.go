@@ -71,6 +71,7 @@ type rare struct {
 
 	address         string // identifies a device behind a gateway, whatever its name
 	hasAvailability bool   // its gateway says whether it is online
+	hasExpired      bool   // see declaredJoin.hasExpired
 	isDeadDetector  bool   // see markDeadDetectors
 
 	// These fields are only for Zigbee devices.
