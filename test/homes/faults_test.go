@@ -37,6 +37,13 @@ func on(id string, a action) event { return event{action: a, device: id} }
 
 // faults has a short story for each past fault, and for the false alarms that its fix could cause.
 var faults = map[string]story{
+	"removed detector with an old retained alarm": {
+		[]traits{{id: "attic", link: shelly, class: smoke, availability: true, retained: true}},
+		[]event{
+			allDetectors, on("attic", hazard), {action: crash}, on("attic", allClear), someHours, on("attic", followSteps), overADay,
+			{action: crash},
+		},
+	},
 	"replaced sensor":             {[]traits{freezer}, []event{on(freezer.id, replace), overADay}},
 	"moved sensor":                {[]traits{garden}, []event{on(garden.id, move), overADay}},
 	"alarm ends on another topic": {[]traits{attic}, []event{allDetectors, on(attic.id, hazard), on(attic.id, allClear)}},

@@ -104,7 +104,7 @@ func (a *API) sightDetector(r *roster, e *entry, x *probe.Sighting) {
 	x.Paused = !x.Present && !(isMissing && r.hasWorkingGateway(e, a.started))
 	x.BrokerStart = r.reportingSince(e, a.started)
 	x.OnlySilent = e.rare.hasExpired
-	if x.Paused {
+	if x.Paused && e.told != judge.Unknown { // its "offline" may be the gateway's, so the watch must not remember it
 		x.Availability = nil
 	}
 }

@@ -4,7 +4,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/base/reading"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
 	"github.com/myelin-mqtt/myelin/internal/observe/declared"
 )
@@ -167,6 +169,7 @@ func (a *API) ownTopics(r *roster, some []*entry, heardOn string) (topics []stri
 			topics = append(topics, v.Topic)
 		}
 	}
+	topics = append(topics, a.relatedRetained(topics)...)
 	isOfAnother := func(entity *declared.Entity) bool {
 		if entity.IsAvailability() {
 			return r.declarations.IsShared(entity)
@@ -186,4 +189,24 @@ func ctlCommand(command, argument string) string {
 		command += " --"
 	}
 	return "myelin ctl " + command + " " + phrase.ShellWord(argument)
+}
+
+// relatedRetained returns the retained topics on which a Tasmota or Shelly reports the same values as on the given
+// ones. An old alarm there would come back once the newer value is deleted.
+func (a *API) relatedRetained(topics []string) (related []string) {
+	filters := map[string]bool{}
+	for _, name := range topics {
+		if filter := reading.FilterOf(name); filter != name {
+			filters[filter] = true
+		}
+	}
+	for filter := range filters {
+		_ = a.values.broker.Retained(filter, "", func(x broker.RetainedInfo) bool { // the filter is valid
+			if reading.FilterOf(x.Topic) == filter {
+				related = append(related, x.Topic)
+			}
+			return true
+		})
+	}
+	return related
 }
