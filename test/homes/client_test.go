@@ -67,6 +67,15 @@ func (c *client) send(b []byte) {
 	must(c.t, err)
 }
 
+func (c *client) ping() {
+	if c.conn == nil {
+		return
+	}
+	c.send([]byte{byte(packet.PINGREQ) << 4, 0})
+	_, err := io.ReadFull(c.conn, make([]byte, 2))
+	must(c.t, err)
+}
+
 func (c *client) disconnect() {
 	c.send(new(packet.Disconnect).Append(nil, packet.V311))
 	c.drop()

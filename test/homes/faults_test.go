@@ -37,6 +37,10 @@ func on(id string, a action) event { return event{action: a, device: id} }
 
 // faults has a short story for each past fault, and for the false alarms that its fix could cause.
 var faults = map[string]story{
+	"expired sensor outlasts the history": {
+		[]traits{fridge, porch},
+		[]event{{watch, fridge.id, 25 * time.Hour}, on(fridge.id, die), {action: idle, duration: 42 * day}, {action: crash}},
+	},
 	"removed detector with an old retained alarm": {
 		[]traits{{id: "attic", link: shelly, class: smoke, availability: true, retained: true}},
 		[]event{

@@ -43,6 +43,7 @@ func (h *home) happenToGateway(g *device, e event) {
 	switch e.action {
 	case die:
 		g.died = h.now()
+		h.clients[g].ping() // without input since its CONNECT, it would look like a device that has gone to sleep
 		h.clients[g].drop()
 		h.outlastLimit()
 	case loseDriver:
@@ -59,7 +60,7 @@ func (h *home) happenToGateway(g *device, e event) {
 		h.rebootGateway(g, e.action == lateWill)
 	case shareUser:
 		c := h.clients[g]
-		h.lodgers[g] = &client{server: h.server, id: "dashboard", user: c.user, password: c.password}
+		h.lodgers[g] = &client{server: h.server, id: g.id + "-dashboard", user: c.user, password: c.password}
 		h.t.Cleanup(h.lodgers[g].drop)
 		h.lodgers[g].connect()
 	case followSteps:

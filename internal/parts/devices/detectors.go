@@ -101,7 +101,8 @@ func (a *API) sightDetector(r *roster, e *entry, x *probe.Sighting) {
 	x.Retired = isUntracked || e.rare.isGatewayRemoved || (g != nil && g.isDisabled())
 	x.Present = x.Present && !x.Retired
 	isMissing := e.told == judge.Offline || e.rare.hasExpired
-	x.Paused = !x.Present && !(isMissing && r.hasWorkingGateway(e, a.started))
+	isKnown := x.Present || (isMissing && r.hasWorkingGateway(e, a.started))
+	x.Paused = x.Paused || !isKnown
 	x.BrokerStart = r.reportingSince(e, a.started)
 	x.OnlySilent = e.rare.hasExpired
 	if x.Paused && e.told != judge.Unknown { // its "offline" may be the gateway's, so the watch must not remember it

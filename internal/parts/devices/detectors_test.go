@@ -382,3 +382,27 @@ func TestADetectorWhoseValuesHaveExpired(t *testing.T) {
 		h.expect("silent", "firing device declared:hub/hall")
 	})
 }
+
+// After a start, the availability is known before the values that would show that the device has expired.
+func TestAWatchPausesWhileValuesThatExpireAreLoaded(t *testing.T) {
+	inDetectorHome(t, func(h *detectorHome) {
+		h.startZWave("zwave", true, "attic")
+		h.send("zwave", "homeassistant/binary_sensor/hall/config", `{"device_class": "smoke", "state_topic": "zwave/hall",
+			"unique_id": "hall", "availability_topic": "zwave/status", "expire_after": 600,
+			"device": {"identifiers": ["hall"], "name": "hall"}}`)
+		h.send("zwave", "zwave/hall", "OFF")
+		h.pass(2)
+		h.roster() // reads the retained messages
+		for _, isLoaded := range []bool{false, true} {
+			h.api.values.filled.Store(isLoaded)
+			h.pass(1)
+			r := h.roster()
+			for id, expires := range map[string]bool{"declared:hub/hall": true, "declared:hub/attic": false} {
+				got := h.api.sightingOf(r, &r.all[r.watchedAs(id)], time.Hour).Paused
+				if want := expires && !isLoaded; got != want {
+					t.Errorf("%s, values loaded: %v: got paused %v, want %v", id, isLoaded, got, want)
+				}
+			}
+		}
+	})
+}

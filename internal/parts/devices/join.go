@@ -72,6 +72,7 @@ type rare struct {
 	address         string // identifies a device behind a gateway, whatever its name
 	hasAvailability bool   // its gateway says whether it is online
 	hasExpired      bool   // see declaredJoin.hasExpired
+	mayHaveExpired  bool   // it seems online, but its values are still being loaded
 	isDeadDetector  bool   // see markDeadDetectors
 
 	// These fields are only for Zigbee devices.

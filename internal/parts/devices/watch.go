@@ -83,6 +83,7 @@ func (a *API) sightingOf(r *roster, e *entry, limit time.Duration) probe.Sightin
 	words := verdict.Words(&f)
 	x := probe.Sighting{Present: f.Told == judge.Online, BrokerStart: a.started, Seen: verdict.Detail(&f)}
 	x.OnlySilent = f.Told == judge.Unknown
+	x.Paused = e.rare != nil && e.rare.mayHaveExpired
 	x.Hint = cmp.Or(words.Guess(), "`myelin ctl device show "+phrase.ShellWord(e.id())+"` has the details")
 	absent := f
 	if e.source == fromDeclaration && !e.rare.hasAvailability { // its gateway may connect only to send
