@@ -216,11 +216,12 @@ func TestNoClientStarvesUnderASteadyLoad(t *testing.T) {
 	})
 }
 
-// The slots last for 2.5 s of the flood, like the 512 slots of a broker with 256 MiB at 200 handshakes a second.
+// The slots last for 3.2 s of the flood, so they suffice only with the shortest grace period. All connections have the
+// same address, so healthy clients get no priority.
 func TestStalledHandshakesMakeRoomAndSlowDevicesReturn(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		x := newStorm(t, Options{MaxHandshakes: 64}, time.Millisecond)
+		x := newStorm(t, Options{MaxHandshakes: 80}, time.Millisecond)
 		stop := x.stall(t, 40*time.Millisecond)
 		if got := x.connectAll(200, 300*time.Millisecond, device{0, 10 * time.Second}); got[1] != 200 {
 			t.Errorf("healthy clients by their number of attempts: %v, want one attempt each", got)
