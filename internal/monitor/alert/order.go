@@ -44,7 +44,7 @@ func (m *Message) hazards() []probe.Match {
 
 // indexOfValue returns the index of the match that is about the same value as x, on whichever topic, or -1.
 func indexOfValue(all []probe.Match, x probe.Match) int {
-	return slices.IndexFunc(all, func(y probe.Match) bool { return x.Quantity() == y.Quantity() })
+	return slices.IndexFunc(all, x.IsSameValue)
 }
 
 // ranked returns the last message for each key, the most important first. Each inherits the hazards that only the

@@ -46,6 +46,11 @@ func (m Match) Quantity() reading.Quantity {
 	return reading.Quantity{Filter: reading.FilterOf(m.Topic), Field: cmp.Or(m.Key, m.Field)}
 }
 
+// IsSameValue reports whether two matches are about the same value, on whichever topic.
+func (m Match) IsSameValue(other Match) bool {
+	return identityOf(m.Quantity()) == identityOf(other.Quantity())
+}
+
 // String returns the device and the words.
 func (m Match) String() string { return m.Device + ": " + m.Words }
 
@@ -168,11 +173,17 @@ func (r *Run) identifyDevices(ctx context.Context, t *deviceTable) {
 	r.Result.Message = r.Result.Finding.Sentence()
 }
 
-// keyOf returns the key of a quantity in the table. No topic contains U+0000 [MQTT-4.7.3-2].
-func keyOf(q reading.Quantity) string {
-	if reading.IsDeclared(q.Field) { // its topic may change
+// identityOf leaves out the topic of a declared value, because that may change.
+func identityOf(q reading.Quantity) reading.Quantity {
+	if reading.IsDeclared(q.Field) {
 		q.Filter = ""
 	}
+	return q
+}
+
+// keyOf returns the key of a quantity in the table. No topic contains U+0000 [MQTT-4.7.3-2].
+func keyOf(q reading.Quantity) string {
+	q = identityOf(q)
 	return q.Filter + "\x00" + q.Field
 }
 
