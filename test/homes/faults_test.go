@@ -77,6 +77,21 @@ var faults = map[string]story{
 		[]traits{shed, loft},
 		[]event{allDetectors, on("radio", lateWill), someHours},
 	},
+	"late will that one detector uses": {
+		[]traits{shed, garage},
+		[]event{allDetectors, on("radio", lateWill), someHours},
+	},
+	"detector moves during an alarm": {
+		[]traits{garage, porch},
+		[]event{allDetectors, on(garage.id, hazard), on(garage.id, move), on(garage.id, allClear)},
+	},
+	"restart while a gateway with a shared user is down": {
+		[]traits{loft, garage, porch},
+		[]event{
+			on("radio", shareUser), allDetectors, someHours, on("radio", reboot), someHours, on("radio", die), {action: restart},
+			someHours,
+		},
+	},
 	"declaring gateway shares its user": {
 		[]traits{loft, porch, barn},
 		[]event{

@@ -144,16 +144,6 @@ func (g *generator) troubleGateway() (length time.Duration) {
 	if a == loseDriver {
 		name = gatewayNames[zwave]
 	}
-	// Known fault: if the broker restarts while such a gateway is down, its devices do not show as unknown.
-	isShared := slices.Contains(g.events, event{action: shareUser, device: name})
-	if isShared && name == gatewayNames[declared] && (a == die || a == disable) {
-		a = reboot
-	}
-	// Known fault: if only one device has the gateway's will as its availability, a late will leaves it offline.
-	borrowers := slices.DeleteFunc(slices.Clone(g.devices), func(t traits) bool { return !t.gatewayWill })
-	if len(borrowers) == 1 && name == gatewayNames[declared] && a == lateWill {
-		a = reboot
-	}
 	g.events = append(g.events, event{action: a, device: name})
 	if a != die && a != loseDriver && a != disable {
 		return 0
@@ -171,8 +161,7 @@ func (g *generator) troubleGateway() (length time.Duration) {
 	return length
 }
 
-// mayMove leaves out detectors because of a known fault: after a move, the end of an alarm has the wrong title.
-func mayMove(t traits) bool { return t.link == sleeper || (t.usesDiscovery() && !t.isDetector()) }
+func mayMove(t traits) bool { return t.link == sleeper || t.usesDiscovery() }
 
 // deviceThat picks a device that fits.
 func (g *generator) deviceThat(fits func(traits) bool) string {

@@ -1,6 +1,7 @@
 package devices
 
 import (
+	"strings"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
@@ -74,10 +75,12 @@ func (e *entry) connectsForEachRun() bool {
 
 func (e *entry) isDisabled() bool { return e.user != nil && e.user.Disabled && !e.Connected }
 
+// gatewayOfPrefix begins the address of a gateway that is known by what is behind it.
+const gatewayOfPrefix = "gateway of "
+
 // lastingAddresses returns what identifies a device whatever its name. A gateway without a user of its own may take a
 // new client identifier at each start, so it is known by what is behind it.
 func (r *roster) lastingAddresses(e *entry) []string {
-	const prefix = "gateway of "
 	g := e.asGateway()
 	switch {
 	case e.isBehindGateway():
@@ -85,11 +88,31 @@ func (r *roster) lastingAddresses(e *entry) []string {
 	case g == nil || (e.source != fromClient && e.source != fromUser):
 		return nil
 	case e.source == fromUser && g.base != "": // it is listed as a client while it shares its user
-		return []string{"gateway " + e.id(), prefix + g.base}
+		return []string{"gateway " + e.id(), gatewayOfPrefix + g.base}
 	case e.source == fromUser:
 		return []string{"gateway " + e.id()}
 	case g.base != "":
-		return []string{prefix + g.base}
+		return []string{gatewayOfPrefix + g.base}
 	}
-	return each(g.detectors, func(i int32) string { return prefix + r.all[i].rare.address })
+	return each(g.detectors, func(i int32) string { return gatewayOfPrefix + r.all[i].rare.address })
+}
+
+// watchedDeclarers returns the clients that have declared a detector by which a watch knows its gateway.
+func (a *API) watchedDeclarers() map[string]bool {
+	addresses := map[string]bool{}
+	for _, p := range a.storedProbes() {
+		if address, isGateway := strings.CutPrefix(p.Address, gatewayOfPrefix); isGateway {
+			addresses[address] = true
+		}
+	}
+	if len(addresses) == 0 || a.values == nil {
+		return nil
+	}
+	clients := map[string]bool{}
+	for _, d := range a.values.index().Devices {
+		if isWatched(d, addresses) {
+			clients[d.From.Client] = true
+		}
+	}
+	return clients
 }

@@ -61,13 +61,18 @@ func (r *roster) applyToGateway(e *entry, values declared.Values) {
 func isOff(v *current.Value) bool { return v.Text == declared.Off }
 
 // sharedAvailability returns the values of the availability topics that a device shares with others.
-func (r *roster) sharedAvailability(e *entry, values declared.Values) (all []*current.Value) {
+func (r *roster) sharedAvailability(e *entry, values declared.Values) []*current.Value {
+	return e.availability(values, func(source *declared.Entity, _ *current.Value) bool { return r.declarations.IsShared(source) })
+}
+
+// availability returns those values of a device's availability topics that pass a test.
+func (e *entry) availability(values declared.Values, test func(*declared.Entity, *current.Value) bool) (all []*current.Value) {
 	if e.declared() == nil {
 		return nil
 	}
 	for _, entity := range e.declared().entities {
 		for _, source := range entity.Availability {
-			if v := values[source.Field]; v != nil && r.declarations.IsShared(source) && !slices.Contains(all, v) {
+			if v := values[source.Field]; v != nil && test(source, v) && !slices.Contains(all, v) {
 				all = append(all, v)
 			}
 		}
@@ -95,23 +100,47 @@ func (r *roster) lastValueBehind(gateway *entry, values declared.Values) (last i
 // must expire first.
 const lateWillLimit = 20 * time.Minute
 
-// overruleLateWills takes back a shared "offline" that arrived soon after a gateway had connected, if values of its
-// devices have followed. A will has no sender, so nothing else shows that it belongs to the old connection.
+// overruleLateWills takes back an "offline" that arrived soon after a gateway had connected, if values of its
+// devices have followed. A will has no sender, so only its time and its topic show that it is one.
 func (j *declaredJoin) overruleLateWills(gateway *entry, devices []entry) {
 	if !gateway.Connected {
 		return
 	}
 	lastValue := j.lastValueBehind(gateway, j.values)
 	connected := timeOf(gateway.began)
+	mayBeWill := func(source *declared.Entity, v *current.Value) bool {
+		return isOff(v) && (j.declarations.IsShared(source) || j.endedOldConnection(gateway, v.At.Unix()))
+	}
 	for i := range devices {
-		for _, v := range j.sharedAvailability(&devices[i], j.values) {
+		for _, v := range devices[i].availability(j.values, mayBeWill) {
 			isSoonAfter := !v.At.Before(connected) && v.At.Sub(connected) < lateWillLimit
-			if isOff(v) && isSoonAfter && lastValue > v.At.Unix() {
+			if isSoonAfter && lastValue > v.At.Unix() {
 				v.Text = declared.On // j.values holds copies
 				v.Changed = connected
 			}
 		}
 	}
+}
+
+// endedOldConnection reports whether another connection of a gateway's user ended at a time, in Unix seconds. The first
+// seconds do not count, because the gateway then announces its dead devices.
+func (j *declaredJoin) endedOldConnection(gateway *entry, at int64) bool {
+	const startTime = 5
+	if at-gateway.began < startTime {
+		return false
+	}
+	return slices.ContainsFunc(j.departures()[gateway.User], func(end int64) bool { return max(end-at, at-end) <= 1 })
+}
+
+// findDepartures returns when the absent clients of each user left, in Unix seconds.
+func (r *roster) findDepartures() map[string][]int64 {
+	ends := map[string][]int64{}
+	for i := range r.all {
+		if e := &r.all[i]; e.ID != "" && !e.Connected {
+			ends[e.User] = append(ends[e.User], e.lastSeen)
+		}
+	}
+	return ends
 }
 
 // mayBeOldWill reports whether an "offline" of a connected gateway may be the will of an earlier connection. If it is

@@ -41,6 +41,7 @@ func (a *API) addClients(r *roster, s *api.Server) (gateways map[string]*visit) 
 	j := clientJoin{roster: r, table: a.table, several: map[string][]int32{}, visits: map[int32]*visit{}}
 	j.probes = a.storedProbes()
 	j.lastOfGateway = gateways
+	j.watchedDeclarers = a.watchedDeclarers()
 	isOwn := hidden.Get(s.Broker()).IsOwnClient
 	hidden.Get(s.Broker()).EachClient(func(c *snapshot.Client) {
 		if !isOwn(c.ID) {
@@ -81,7 +82,8 @@ type clientJoin struct {
 	several map[string][]int32 // the clients of the users that have more than one
 	visits  map[int32]*visit   // of the entries that have no session
 
-	lastOfGateway map[string]*visit // the last connection of each zigbee2mqtt, by base topic
+	lastOfGateway    map[string]*visit // the last connection of each zigbee2mqtt, by base topic
+	watchedDeclarers map[string]bool   // see API.watchedDeclarers
 
 	unvisited []int32 // some absent sessions of stored users of which no connection is known
 }
@@ -190,7 +192,8 @@ func (j *clientJoin) settle(user string, some []int32) {
 		}
 		beside := i != latest && v.Ended-max(v.Began, latestFrom) >= longOverlap.Milliseconds()
 		_, isWatched := j.probes[monitor.WatchPrefix+"client:"+v.Client]
-		if v.Gateway != "" { // its watch follows it to a new client ID
+		isWatched = isWatched || j.watchedDeclarers[v.Client] // the watch of a gateway follows it to a new client ID
+		if v.Gateway != "" {
 			isWatched = v == j.lastOfGateway[v.Gateway]
 		}
 		if isWatched || (j.staysListed(v) && (beside || sessions >= manySessions)) {
