@@ -136,8 +136,8 @@ func (a *API) activity(request context.Context, s *api.Server, in *activityIn) (
 	}
 	if in.Show != "messages" {
 		others = append(others, refusalEvents(a.deviceReport(request, s, r, e).Refusals)...)
-		if !a.recordsPresence() && e.ID != "" && cmp.Or(e.began, e.lastSeen) != 0 {
-			others = append(others, connectionEvent(timeOf(cmp.Or(e.began, e.lastSeen)), e.ID, e.Connected, e.Address, e.cause))
+		if !a.recordsPresence() && e.ID != "" && cmp.Or(e.connectedAt(), e.reported.lastSeen) != 0 {
+			others = append(others, connectionEvent(timeOf(cmp.Or(e.connectedAt(), e.reported.lastSeen)), e.ID, e.Connected, e.Address, e.cause))
 		}
 	}
 	page.Page = mergeEvents(recorded, others, from, in.Limit)

@@ -61,7 +61,7 @@ func (r *roster) causeOf(i int32, outage []int32) sharedCause {
 		return r.causeOfFinding(&e.verdictFindings()[0])
 	case e.asGateway() != nil:
 		return sharedCause{attention: judge.Alerted, gateway: i + 1}
-	case e.rare != nil && e.rare.cutOff && e.parent != 0:
+	case e.isCutOff() && e.parent != 0:
 		return sharedCause{attention: judge.Alerted, gateway: e.parent}
 	case inOutage:
 		return sharedCause{attention: judge.Alerted, outage: true}
@@ -109,7 +109,7 @@ func (r *roster) describeCause(c sharedCause, some []int32, admin bool) DeviceCa
 		if e.attention != judge.Alerted {
 			return c.findingOf(e).Since.Unix()
 		}
-		return e.Since
+		return e.stateSince
 	}
 	first := r.first(some, 3, func(e *entry) int64 { return -cmp.Or(began(e), r.at.Unix()) })
 	x := DeviceCause{

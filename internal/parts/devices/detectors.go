@@ -56,18 +56,18 @@ func (r *roster) reportingSince(e *entry, started time.Time) time.Time {
 	if g == nil || g.asGateway() == nil {
 		return started
 	}
-	return timeOf(max(started.Unix(), g.began, g.asGateway().availableSince))
+	return timeOf(max(started.Unix(), g.connectedAt(), g.asGateway().availableSince))
 }
 
 // isReportedOffline reports whether a working gateway says that the device is offline.
 func (r *roster) isReportedOffline(e *entry, started time.Time) bool {
-	return e.told == judge.Offline && r.hasWorkingGateway(e, started)
+	return e.reported.state == judge.Offline && r.hasWorkingGateway(e, started)
 }
 
 // hasWorkingGateway reports whether the gateway of a device can tell its state. A gateway that has just started may not
 // have reached its devices yet.
 func (r *roster) hasWorkingGateway(e *entry, started time.Time) bool {
-	if !e.isBehindGateway() || e.rare.cutOff {
+	if !e.isBehindGateway() || e.isCutOff() {
 		return false
 	}
 	if g := r.gatewayOf(e); g != nil && g.asGateway() != nil {
@@ -85,7 +85,7 @@ func (r *roster) markDeadDetectors(started time.Time) {
 		if e.probe == nil || e.probe.device == "" || !(e.isKnownDetector() || e.probe.isDetectorWatch) {
 			continue
 		}
-		if r.isReportedOffline(e, started) && r.at.Sub(timeOf(e.Since)) >= offlineGrace {
+		if r.isReportedOffline(e, started) && r.at.Sub(timeOf(e.reported.since)) >= offlineGrace {
 			e.rare.isDeadDetector = true
 		}
 	}
@@ -100,12 +100,12 @@ func (a *API) sightDetector(r *roster, e *entry, x *probe.Sighting) {
 	isUntracked := e.source == fromZigbee && !r.hasOwnAvailability(e)
 	x.Retired = isUntracked || e.rare.isGatewayRemoved || (g != nil && g.isDisabled())
 	x.Present = x.Present && !x.Retired
-	isMissing := e.told == judge.Offline || e.rare.hasExpired
+	isMissing := e.reported.state == judge.Offline || e.rare.hasExpired
 	isKnown := x.Present || (isMissing && r.hasWorkingGateway(e, a.started))
 	x.Paused = x.Paused || !isKnown
 	x.BrokerStart = r.reportingSince(e, a.started)
 	x.OnlySilent = e.rare.hasExpired
-	if x.Paused && e.told != judge.Unknown { // its "offline" may be the gateway's, so the watch must not remember it
+	if x.Paused && e.reported.state != judge.Unknown { // its "offline" may be the gateway's, so the watch must not remember it
 		x.Availability = nil
 	}
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
-	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/internal/parts/users"
 	"github.com/myelin-mqtt/myelin/internal/server/accounts"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
@@ -124,21 +123,17 @@ func (a *API) update(b *broker.Broker, r *roster, e *entry) *entry {
 	cameBy := last != nil && last.Ended > r.at.UnixMilli()
 	switch {
 	case i.Connected && !e.Connected:
-		now.told = judge.Online
 		now.Since = i.Since.Unix()
-		now.began = i.Since.Unix()
+		now.setStatus(clientStatus(clientEvidence{isConnected: true, since: now.Since, lastSeen: e.reported.lastSeen}))
 		now.Address = i.Address
 		now.cause = ""
 	case !i.Connected && (e.Connected || now.ID != e.ID || cameBy):
-		now.told = judge.Offline
-		now.Since = r.at.Unix()
-		now.lastSeen = r.at.Unix()
-		now.began = 0
+		left := r.at.Unix()
 		if last != nil {
-			now.Since = last.Ended / 1000
-			now.lastSeen = last.Ended / 1000
+			left = last.Ended / 1000
 			now.cause = last.Cause
 		}
+		now.setStatus(clientStatus(clientEvidence{since: left}))
 	default:
 		return &now
 	}

@@ -259,7 +259,7 @@ func TestADeviceWhoseValuesWereLostStaysListed(t *testing.T) {
 		a.mayPublish = func(current.Sender, string) bool { return true }
 		r := &roster{others: map[string]int32{}}
 		a.addDeclared(r)
-		if len(r.all) != 1 || r.all[0].told != judge.Unknown {
+		if len(r.all) != 1 || r.all[0].reported.state != judge.Unknown {
 			s.t.Errorf("got %+v, want one device whose state is unknown", r.all)
 		}
 	})

@@ -59,10 +59,10 @@ func (r *roster) ensureGateway(i int32) *gateway {
 func (r *roster) markDownGateways(started time.Time) {
 	for _, i := range r.gateways {
 		e := &r.all[i]
-		if (e.Connected && !e.asGateway().isUnavailable) || e.told != judge.Offline || e.isDisabled() || e.connectsForEachRun() {
+		if (e.Connected && !e.asGateway().isUnavailable) || e.reported.state != judge.Offline || e.isDisabled() || e.connectsForEachRun() {
 			continue
 		}
-		e.asGateway().isDown = r.at.Sub(timeOf(max(e.Since, started.Unix()))) >= offlineGrace
+		e.asGateway().isDown = r.at.Sub(timeOf(max(e.reported.since, started.Unix()))) >= offlineGrace
 	}
 }
 

@@ -21,8 +21,8 @@ func (r *roster) applySharedAvailability(values declared.Values) {
 	}
 	for _, i := range r.detectors { // their gateway is not listed
 		e := &r.all[i]
-		if e.source == fromDeclaration && e.told == judge.Offline && slices.ContainsFunc(r.sharedAvailability(e, values), isOff) {
-			e.rare.cutOff = true
+		if e.source == fromDeclaration && e.reported.state == judge.Offline && slices.ContainsFunc(r.sharedAvailability(e, values), isOff) {
+			e.blameGateway()
 		}
 	}
 }
@@ -34,12 +34,12 @@ func (r *roster) applyToGateway(e *entry, values declared.Values) {
 		for _, v := range r.sharedAvailability(&r.all[i], values) {
 			if !isOff(v) {
 				g.availableSince = max(g.availableSince, v.Changed.Unix())
-			} else if r.all[i].told == judge.Offline {
+			} else if r.all[i].reported.state == judge.Offline {
 				offline = append(offline, v)
 			}
 		}
 	}
-	if offline == nil || slices.ContainsFunc(e.children(), func(i int32) bool { return r.all[i].told == judge.Online }) {
+	if offline == nil || slices.ContainsFunc(e.children(), func(i int32) bool { return r.all[i].reported.state == judge.Online }) {
 		return
 	}
 	g.isUnavailable = true
@@ -48,14 +48,19 @@ func (r *roster) applyToGateway(e *entry, values declared.Values) {
 	if valid < 0 {
 		return
 	}
-	e.told = judge.Offline
-	e.Since = max(offline[valid].Changed.Unix(), e.began)
-	e.lastSeen = e.Since
+	since := max(offline[valid].Changed.Unix(), e.connectedAt())
+	e.setStatus(clientStatus(clientEvidence{isConnected: true, isUnavailable: true, since: since}))
 	for _, i := range e.children() {
-		if child := &r.all[i]; child.told == judge.Offline {
-			child.rare.cutOff = true
+		if child := &r.all[i]; child.reported.state == judge.Offline {
+			child.blameGateway()
 		}
 	}
+}
+
+// blameGateway notes that a device is offline only because its gateway is unavailable.
+func (e *entry) blameGateway() {
+	evidence := childEvidence{isGatewayUnavailable: true, hasAvailability: true, since: e.reported.since, lastValue: e.reported.lastSeen}
+	e.setStatus(childStatus(evidence))
 }
 
 func isOff(v *current.Value) bool { return v.Text == declared.Off }
@@ -107,7 +112,7 @@ func (j *declaredJoin) overruleLateWills(gateway *entry, devices []entry) {
 		return
 	}
 	lastValue := j.lastValueBehind(gateway, j.values)
-	connected := timeOf(gateway.began)
+	connected := timeOf(gateway.connectedAt())
 	mayBeWill := func(source *declared.Entity, v *current.Value) bool {
 		return isOff(v) && (j.declarations.IsShared(source) || j.endedOldConnection(gateway, v.At.Unix()))
 	}
@@ -126,7 +131,7 @@ func (j *declaredJoin) overruleLateWills(gateway *entry, devices []entry) {
 // seconds do not count, because the gateway then announces its dead devices.
 func (j *declaredJoin) endedOldConnection(gateway *entry, at int64) bool {
 	const startTime = 5
-	if at-gateway.began < startTime {
+	if at-gateway.connectedAt() < startTime {
 		return false
 	}
 	return slices.ContainsFunc(j.departures()[gateway.User], func(end int64) bool { return max(end-at, at-end) <= 1 })
@@ -137,7 +142,7 @@ func (r *roster) findDepartures() map[string][]int64 {
 	ends := map[string][]int64{}
 	for i := range r.all {
 		if e := &r.all[i]; e.ID != "" && !e.Connected {
-			ends[e.User] = append(ends[e.User], e.lastSeen)
+			ends[e.User] = append(ends[e.User], e.reported.lastSeen)
 		}
 	}
 	return ends
@@ -147,8 +152,8 @@ func (r *roster) findDepartures() map[string][]int64 {
 // only known as a retained message, an unretained one may have taken it back.
 func (e *entry) mayBeOldWill(v *current.Value, lastValue int64) bool {
 	at := v.At.Unix()
-	if at > e.began && v.Sender.Client != "" {
+	if at > e.connectedAt() && v.Sender.Client != "" {
 		return v.Sender.Client != e.ID
 	}
-	return lastValue > at || (v.Source.IsRetained() && at < e.began)
+	return lastValue > at || (v.Source.IsRetained() && at < e.connectedAt())
 }

@@ -79,14 +79,14 @@ func TestWhichGatewaysAreDown(t *testing.T) {
 	}{
 		"offline":                     {entry{}, "", hour, true},
 		"the broker has just started": {entry{}, "", 20 * time.Second, false},
-		"never connected":             {entry{told: judge.Never}, zigbeeBase, hour, false},
+		"never connected":             {entry{reported: status{state: judge.Never}}, zigbeeBase, hour, false},
 		"disabled":                    {entry{user: &identity.User{Profile: &identity.Profile{Disabled: true}}}, zigbeeBase, hour, false},
 		"a short run":                 {entry{sleeps: true}, "", hour, false},
 		"a short run of zigbee2mqtt":  {entry{sleeps: true}, zigbeeBase, hour, true},
 		"its watch allows a day":      {entry{probe: &watcher{device: "user:x", limit: runLimit}}, "", hour, false},
 	} {
 		r := &roster{at: time.Now(), all: []entry{c.entry}}
-		r.all[0].Since = r.at.Add(-time.Minute).Unix()
+		r.all[0].reported.since = r.at.Add(-time.Minute).Unix()
 		g := r.ensureGateway(0)
 		g.base = c.base
 		r.markDownGateways(r.at.Add(-c.uptime))

@@ -33,22 +33,20 @@ var sourceNames = [...]string{"user", "client", "zigbee", "heard", "declared", "
 // entry is a device, or a group of clients. There may be a million entries, so the fields that few devices need are
 // kept in a separate struct, rare.
 type entry struct {
-	snapshot.Client // its session or its last connection; Since is when its state began
+	snapshot.Client // its session or its last connection
 
-	name      string
-	cause     string         // why it went offline
-	user      *identity.User // nil unless it is stored
-	probe     *watcher       // nil: none watches it
-	rare      *rare          // see more
-	lastSeen  int64          // in Unix seconds
-	toldSince int64
-	began     int64 // when the current connection began, or 0
-	text      textSpan
-	parent    int32 // the parent's index in roster.all plus 1, or 0
+	name       string
+	cause      string         // why it went offline
+	user       *identity.User // nil unless it is stored
+	probe      *watcher       // nil: none watches it
+	rare       *rare          // see more
+	reported   status         // see state.go
+	stateSince int64          // when state began, in Unix seconds
+	text       textSpan
+	parent     int32 // the parent's index in roster.all plus 1, or 0
 
 	source    source
-	told      judge.State // see judge.Facts
-	state     judge.State // applyVerdict sets this and attention
+	state     judge.State // applyVerdict sets this, stateSince and attention
 	attention judge.Attention
 	tier      tier
 	group     bool
@@ -61,7 +59,6 @@ type rare struct {
 	topic    string
 	children []int32
 	gateway  string // the base topic, if this device is a zigbee2mqtt gateway
-	cutOff   bool   // its gateway is offline
 
 	asGateway  *gateway
 	definition *zigbeeDefinition
@@ -103,6 +100,14 @@ func (e *entry) children() []int32 {
 		return nil
 	}
 	return e.rare.children
+}
+
+// connectedAt returns when the current connection began, in Unix seconds, or 0 if there is none.
+func (e *entry) connectedAt() int64 {
+	if !e.Connected {
+		return 0
+	}
+	return e.Since
 }
 
 func (e *entry) id() string { return sourceNames[e.source] + ":" + e.fullName() }
@@ -323,9 +328,7 @@ func (a *API) join(ctx context.Context, s *api.Server, reports []nodeReport, per
 	r.applySharedAvailability(values)
 	r.markDownGateways(a.started)
 	r.markDeadDetectors(a.started)
-	for i := range r.all {
-		r.all[i].applyVerdict(r.at)
-	}
+	r.applyVerdicts()
 	if a.values != nil {
 		r.setTiers(a.values.settings().Keep, a.storedRules())
 	}

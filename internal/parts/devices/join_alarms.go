@@ -6,6 +6,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/base/reading"
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
 	"github.com/myelin-mqtt/myelin/internal/observe/declared"
 	monitorpart "github.com/myelin-mqtt/myelin/internal/parts/monitor"
@@ -90,7 +91,8 @@ func (r *roster) deviceOfValue(topic string, from current.Sender) int32 {
 	if i := r.listedSender(topic, from, r.client); i >= 0 {
 		return i
 	}
-	e := entry{name: topic, source: fromProbe, told: judge.Heard, rare: &rare{topic: topic}}
+	e := entry{name: topic, source: fromProbe, rare: &rare{topic: topic}}
+	e.setStatus(probeStatus(probeEvidence{state: probe.DeviceHeard}))
 	i, known := r.others[e.id()]
 	if !known {
 		i = r.add(e)

@@ -56,9 +56,7 @@ func (a *API) addClients(r *roster, s *api.Server) (gateways map[string]*visit) 
 	}
 	for _, i := range j.unvisited {
 		if e := &r.all[i]; hidden.Get(s.Broker()).NeverConnected(e.ID) {
-			e.told = judge.Never
-			e.Since = 0
-			e.lastSeen = 0
+			e.setStatus(clientStatus(clientEvidence{neverConnected: true}))
 		}
 	}
 	for name, some := range j.several {
@@ -67,7 +65,9 @@ func (a *API) addClients(r *roster, s *api.Server) (gateways map[string]*visit) 
 	if len(r.users) < users {
 		for u := range a.table.Users {
 			if _, has := r.users[u.Name]; !has {
-				r.users[u.Name] = r.add(entry{name: u.Name, user: u, told: judge.Never})
+				e := entry{name: u.Name, user: u}
+				e.setStatus(clientStatus(clientEvidence{neverConnected: true}))
+				r.users[u.Name] = r.add(e)
 			}
 		}
 	}
@@ -94,20 +94,15 @@ const maxUnvisited = 500
 // addSession adds the client of a session to the roster. last is its last known connection, or nil.
 func (j *clientJoin) addSession(c *snapshot.Client, last *visit) {
 	e := entry{Client: *c, session: true}
-	switch {
-	case c.Connected:
-		e.told = judge.Online
-		e.began = c.Since
-	case last != nil && last.Ended != 0:
+	evidence := clientEvidence{isConnected: c.Connected, since: c.Since}
+	if !c.Connected && last != nil && last.Ended != 0 {
+		evidence.since = last.Ended / 1000
 		e.User = cmp.Or(c.User, last.User)
 		e.Address = last.Address
-		e.Since = last.Ended / 1000
 		e.cause = last.Cause
 		e.sleeps = last.isWakeUp()
 	}
-	if !c.Connected {
-		e.lastSeen = e.Since
-	}
+	e.setStatus(clientStatus(evidence))
 	i := j.addClient(e, storedUser(j.table, e.User))
 	if !c.Connected && last == nil && j.all[i].user != nil && len(j.unvisited) < maxUnvisited {
 		j.unvisited = append(j.unvisited, i)
@@ -123,8 +118,9 @@ func (j *clientJoin) addVisit(v *visit) {
 	case u == nil && v.Gateway == "" && !j.staysListed(v):
 		return
 	}
-	c := snapshot.Client{ID: v.Client, User: v.User, Address: v.Address, Since: v.Ended / 1000}
-	j.visits[j.addClient(entry{Client: c, cause: v.Cause, lastSeen: c.Since, sleeps: v.isWakeUp()}, u)] = v
+	e := entry{Client: snapshot.Client{ID: v.Client, User: v.User, Address: v.Address}, cause: v.Cause, sleeps: v.isWakeUp()}
+	e.setStatus(clientStatus(clientEvidence{since: v.Ended / 1000}))
+	j.visits[j.addClient(e, u)] = v
 }
 
 // staysListed reports whether a client that has no session any more is still listed as a device of its own.
@@ -168,10 +164,12 @@ func (j *clientJoin) settle(user string, some []int32) {
 	span := func(i int32) (from, to int64) {
 		if v := j.visits[i]; v != nil {
 			return v.Began, v.Ended
-		} else if j.all[i].Connected {
-			return j.all[i].Since * 1000, j.at.UnixMilli() + 1
 		}
-		return j.all[i].Since * 1000, j.all[i].Since * 1000
+		since := j.all[i].reported.since * 1000
+		if j.all[i].Connected {
+			return since, j.at.UnixMilli() + 1
+		}
+		return since, since
 	}
 	sessions := 0
 	latest := some[0]
@@ -205,10 +203,8 @@ func (j *clientJoin) settle(user string, some []int32) {
 	if len(some) == 1 {
 		e := &j.all[some[0]]
 		last := &j.all[latest]
-		if !e.Connected && (e.told == judge.Never || last.lastSeen > e.lastSeen) {
-			e.told = last.told
-			e.Since = last.Since
-			e.lastSeen = last.lastSeen
+		if !e.Connected && (e.reported.state == judge.Never || last.reported.lastSeen > e.reported.lastSeen) {
+			e.setStatus(last.reported)
 			e.cause = last.cause
 			e.sleeps = last.sleeps
 			e.Address = last.Address
@@ -217,7 +213,8 @@ func (j *clientJoin) settle(user string, some []int32) {
 		j.users[user] = some[0]
 		return
 	}
-	group := j.add(entry{name: user, user: j.all[latest].user, group: true, lastSeen: j.all[latest].lastSeen})
+	group := j.add(entry{name: user, user: j.all[latest].user, group: true})
+	evidence := clientEvidence{lastSeen: j.all[latest].reported.lastSeen}
 	j.users[user] = group
 	for _, i := range some {
 		j.adopt(group, i)
@@ -228,9 +225,8 @@ func (j *clientJoin) settle(user string, some []int32) {
 		g.User = user
 		g.Waiting += e.Waiting
 		g.Messages += e.Messages
-		g.lastSeen = max(g.lastSeen, e.lastSeen)
-		if e.Connected {
-			g.told = judge.Online
-		}
+		evidence.lastSeen = max(evidence.lastSeen, e.reported.lastSeen)
+		evidence.isConnected = evidence.isConnected || e.Connected
 	}
+	j.all[group].setStatus(clientStatus(evidence))
 }

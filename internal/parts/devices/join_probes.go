@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
-	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
@@ -113,7 +112,8 @@ func (r *roster) watched(by *watcher, name string) *entry {
 	if by.device != "" {
 		return nil
 	}
-	e := entry{name: name, source: fromProbe, told: judge.Unknown}
+	e := entry{name: name, source: fromProbe}
+	e.setStatus(probeStatus(probeEvidence{}))
 	i, has := r.others[e.id()]
 	if !has {
 		i = r.add(e)
@@ -160,27 +160,15 @@ func (e *entry) hear(by *watcher, state string, last, since int64, now time.Time
 		e.more().overdue = missing
 		return
 	}
-	if e.source == fromProbe || e.source == fromZigbee || e.Connected {
-		e.lastSeen = max(e.lastSeen, last)
-	}
 	if missing {
 		e.more().missed = true
 		e.rare.missedFrom = max(last, since)
 	}
-	if e.source != fromProbe {
-		return
-	}
-	e.Since = since
-	switch state {
-	case probe.DeviceOffline:
-		e.told = judge.Offline
-	case probe.DeviceOnline:
-		e.told = judge.Online
-	case probe.DeviceHeard:
-		e.told = judge.Heard
-		e.Since = e.lastSeen
-	default:
-		e.told = judge.Unknown
+	switch {
+	case e.source == fromProbe:
+		e.setStatus(probeStatus(probeEvidence{state: state, since: since, lastHeard: max(e.reported.lastSeen, last)}))
+	case e.source == fromZigbee || e.Connected:
+		e.setStatus(e.reported.heardAt(last))
 	}
 }
 

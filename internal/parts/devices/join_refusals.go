@@ -34,7 +34,7 @@ func (r *roster) addRefusals(refusals []judge.Finding, clients map[string]int32)
 
 // hadOtherClientSince reports whether the device was connected after a refusal, with another client identifier.
 func (e *entry) hadOtherClientSince(f *judge.Finding) bool {
-	return (e.Connected || e.lastSeen > f.Last.Unix()) && api.Shorten(e.lastClient()) != f.ClientID
+	return (e.Connected || e.reported.lastSeen > f.Last.Unix()) && api.Shorten(e.lastClient()) != f.ClientID
 }
 
 // lastClient returns the client identifier of the device's latest connection.
@@ -56,7 +56,7 @@ func (r *roster) refusedDevice(f *judge.Finding, client int32) int32 {
 	}
 	e := &r.all[i]
 	isRival := f.Cause.Rival.User != "" && f.Cause.Rival.User == e.User
-	if isRival || (e.Connected && f.Last.Unix() > e.Since) { // another client uses the name of this device
+	if isRival || (e.Connected && f.Last.Unix() > e.connectedAt()) { // another client uses the name of this device
 		return -1
 	}
 	return i
@@ -71,8 +71,8 @@ func (r *roster) addRefusalsAtHosts() {
 		byHost[host] = append(byHost[host], f)
 	}
 	for i := range r.all {
-		if e := &r.all[i]; e.probe != nil && e.told == judge.Offline && e.Address != "" {
-			e.more().atItsHost = judge.RefusedAt(byHost[cause.Host(e.Address)], e.Address, timeOf(e.lastSeen))
+		if e := &r.all[i]; e.probe != nil && e.reported.state == judge.Offline && e.Address != "" {
+			e.more().atItsHost = judge.RefusedAt(byHost[cause.Host(e.Address)], e.Address, timeOf(e.reported.lastSeen))
 		}
 	}
 }

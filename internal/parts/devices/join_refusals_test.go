@@ -24,7 +24,7 @@ func TestWhichRefusalsALoginOfTheSameUserEnds(t *testing.T) {
 		for _, state := range []judge.State{judge.Online, judge.Offline} {
 			r := &roster{at: time.Now(), users: map[string]int32{"home": 0}}
 			c := snapshot.Client{ID: "weather", User: "home", Connected: state == judge.Online, Since: r.at.Unix()}
-			r.add(entry{Client: c, told: state, lastSeen: c.Since})
+			r.add(entry{Client: c, reported: status{state: state, since: c.Since, lastSeen: c.Since}})
 			var refusals []judge.Finding
 			for id, n := range x.attempts {
 				f := judge.Finding{Trouble: judge.IsRefused, ClientID: id, User: "home", Count: n, Last: r.at.Add(-time.Minute)}

@@ -77,7 +77,7 @@ func (a *API) isOfRemovedUser(f *judge.Finding) bool {
 
 // addBreaks notes how the device's last connection ended, if it broke. breaks has the latest first.
 func (e *entry) addBreaks(breaks []recent.Ending) {
-	if breaks[0].At.Sub(timeOf(e.lastSeen)).Abs() < 2*time.Second {
+	if breaks[0].At.Sub(timeOf(e.reported.lastSeen)).Abs() < 2*time.Second {
 		e.more().end = new(breaks[0].Cause)
 		e.sleeps = e.sleeps || judge.EndedInSleep(breaks)
 	}
@@ -91,8 +91,9 @@ func (r *roster) addFinding(f judge.Finding, client int32) int32 {
 		device = i
 	}
 	if device < 0 {
-		c := snapshot.Client{ID: f.ClientID, User: f.User, Address: f.Address, Since: f.Last.Unix()}
-		device = r.add(entry{Client: c, name: c.ID, source: fromClient, lastSeen: c.Since})
+		e := entry{Client: snapshot.Client{ID: f.ClientID, User: f.User, Address: f.Address}, name: f.ClientID, source: fromClient}
+		e.setStatus(clientStatus(clientEvidence{since: f.Last.Unix()}))
+		device = r.add(e)
 	}
 	x := r.all[device].more()
 	x.findings = append(x.findings, f)

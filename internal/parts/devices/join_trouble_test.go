@@ -30,6 +30,7 @@ func TestSleepersThatWakeTogetherAreNoOutage(t *testing.T) {
 		for _, v := range s.copy() {
 			j.addVisit(v)
 		}
+		r.applyVerdicts()
 		if got := r.summarize(true).Outage; (got != nil) != wantOutage {
 			t.Errorf("after a rest of %v the outage is %+v, want one: %t", rest, got, wantOutage)
 		}
@@ -48,9 +49,9 @@ func TestASensorThatWakesEachMinuteIsProbablyAsleep(t *testing.T) {
 			Failure: recent.Failure{At: began.Add(time.Second)}, Cause: cause.Cause{Kind: cause.Closed}, Began: began, Messages: 1,
 		})
 	}
-	e := &entry{cause: cause.ReasonLost, lastSeen: breaks[0].At.Unix()}
-	e.Since = e.lastSeen
+	e := &entry{cause: cause.ReasonLost, reported: clientStatus(clientEvidence{since: breaks[0].At.Unix()})}
 	e.addBreaks(breaks)
+	e.applyVerdict(r.at)
 	if got, want := r.row(e, false).InWords().(DeviceRow).Cause, "connection lost (probably asleep)"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

@@ -11,7 +11,6 @@ import (
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/base/reading"
-	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
 )
 
@@ -108,7 +107,7 @@ func (r *roster) networkOf(b *broker.Broker, base string, last *visit) network {
 	if n.sender >= 0 {
 		n.isParent = true
 		n.reachable = r.all[n.sender].Connected
-		n.lostAt = r.all[n.sender].lastSeen
+		n.lostAt = r.all[n.sender].reported.lastSeen
 		return n
 	}
 	state := retained(b, base+gatewayState)
@@ -173,7 +172,7 @@ func (r *roster) addNetwork(b *broker.Broker, of network, z *zigbeeCache) {
 		r.all[of.sender].more().gateway = of.base
 	}
 	for n, d := range z.devices {
-		e := entry{name: d.Name, source: fromZigbee, told: judge.Unknown, rare: &rare{topic: of.base + d.Name, cutOff: !of.reachable}}
+		e := entry{name: d.Name, source: fromZigbee, rare: &rare{topic: of.base + d.Name}}
 		if of.base != zigbeeBase { // two networks may have the same names
 			e.name = e.rare.topic
 		}
@@ -182,22 +181,17 @@ func (r *roster) addNetwork(b *broker.Broker, of network, z *zigbeeCache) {
 		}
 		e.rare.definition = &z.devices[n].Definition
 		e.rare.address = d.Address
-		e.lastSeen = z.signs.heard(e.rare.topic)
 		m := retained(b, e.rare.topic+availability)
 		e.rare.hasAvailability = m != nil && !d.untracked
 		e.rare.isUntracked = d.Disabled || (m != nil && snapshot.IsImported(m))
 		e.rare.isGatewayRemoved = of.isRemoved
-		switch {
-		case !of.reachable:
-			e.Since = of.lostAt
-		case !e.rare.hasAvailability || e.rare.isUntracked:
-		case saysOnline(m.Message().Payload):
-			e.told = judge.Online
-			e.Since = m.Since.Unix()
-		default:
-			e.told = judge.Offline
-			e.Since = cmp.Or(z.signs.devices[e.rare.topic].offline, m.Since).Unix()
+		evidence := childEvidence{isGatewayDisconnected: !of.reachable, gatewayLeft: of.lostAt, lastValue: z.signs.heard(e.rare.topic)}
+		if e.rare.hasAvailability && !e.rare.isUntracked {
+			evidence.hasAvailability = true
+			evidence.isAvailable = saysOnline(m.Message().Payload)
+			evidence.since = cmp.Or(z.signs.devices[e.rare.topic].offline, m.Since).Unix()
 		}
+		e.setStatus(childStatus(evidence))
 		i := r.add(e)
 		r.others[e.id()] = i
 		if of.isParent {

@@ -123,7 +123,7 @@ func (s *selection) has(e *entry) bool {
 		return false
 	}
 	if s.From != "" || s.To != "" {
-		leftInPeriod := e.hasLeft() && s.from <= e.Since && e.Since <= s.to
+		leftInPeriod := e.hasLeft() && s.from <= e.stateSince && e.stateSince <= s.to
 		if !leftInPeriod {
 			return false
 		}
@@ -148,9 +148,9 @@ func (e *entry) hasProbeLike(pattern string) bool {
 	return slices.ContainsFunc(e.matches(), func(x DeviceMatch) bool { return alert.Like(pattern, x.Probe) })
 }
 
-// hasLeft reports whether the device is offline or silent, with the start of that state recorded in e.Since.
+// hasLeft reports whether the device is offline or silent, with the start of that state recorded in e.stateSince.
 func (e *entry) hasLeft() bool {
-	return (e.state == judge.Offline || e.state == judge.Silent) && e.Since != 0
+	return (e.state == judge.Offline || e.state == judge.Silent) && e.stateSince != 0
 }
 
 func (in *listIn) shows(e *entry) bool {

@@ -24,11 +24,11 @@ func fleet(n int) *roster {
 		if i%10 == 0 {
 			site.Value = "north"
 			e.state = judge.Offline
-			e.Since = r.at.Unix() - 3600 + i%90
+			e.stateSince = r.at.Unix() - 3600 + i%90
 			e.cause = "keep alive timeout"
 		} else if i%99 == 0 {
 			e.state = judge.Offline
-			e.Since = r.at.Unix() - 7200 - i*20
+			e.stateSince = r.at.Unix() - 7200 - i*20
 		}
 		e.user = &identity.User{Name: name, Profile: profile, Attributes: []identity.Attribute{site}}
 		r.add(e)
@@ -77,7 +77,7 @@ func TestBrokenConnectionsCountFirst(t *testing.T) {
 	for i := range r.all {
 		if e := &r.all[i]; e.state == judge.Online {
 			e.state = judge.Offline
-			e.Since = r.at.Unix() - 3600
+			e.stateSince = r.at.Unix() - 3600
 			e.cause = "disconnected"
 		}
 	}
@@ -92,7 +92,7 @@ func TestTheTimesOfAnOutageLeaveOutThoseThatSaidGoodbye(t *testing.T) {
 	for i := range r.all {
 		if e := &r.all[i]; e.state == judge.Online {
 			e.state = judge.Offline
-			e.Since = x.From.Unix() + 1
+			e.stateSince = x.From.Unix() + 1
 			e.cause = "disconnected"
 		}
 	}
@@ -109,7 +109,7 @@ func TestDevicesThatSleepAreNoOutage(t *testing.T) {
 	r := fleet(600)
 	for i := range r.all {
 		r.all[i].state = judge.Offline
-		r.all[i].Since = r.at.Unix() - int64(3*i)
+		r.all[i].stateSince = r.at.Unix() - int64(3*i)
 	}
 	if x := r.summary(true).Outage; x != nil {
 		t.Errorf("got %+v, want no outage", x)
@@ -128,6 +128,7 @@ func TestShortVisitsAreNoOutage(t *testing.T) {
 				Cause: "disconnected", Steady: true,
 			})
 		}
+		r.applyVerdicts()
 		if got := r.summarize(true).Outage; (got != nil) != wantOutage {
 			t.Errorf("after connections of %v the outage is %+v, want one: %t", connected, got, wantOutage)
 		}
@@ -139,7 +140,7 @@ func TestTheTimesOfAnOrderlyOutageLeaveOutThoseThatSleep(t *testing.T) {
 	for i := range r.all {
 		e := &r.all[i]
 		e.state = judge.Offline
-		e.Since = r.at.Unix() - 3600
+		e.stateSince = r.at.Unix() - 3600
 		e.cause = "disconnected"
 		e.sleeps = i < 15
 	}

@@ -71,9 +71,9 @@ func (r *roster) sortKey(order string) func(*entry) int64 {
 func (r *roster) lastSeenKey(e *entry) int64 {
 	const online = math.MaxInt32 << 8 // above all times
 	if e.state != judge.Online {
-		return e.lastSeen
+		return e.reported.lastSeen
 	}
-	last := max(e.lastSeen, e.began)
+	last := max(e.reported.lastSeen, e.connectedAt())
 	if r.recent == nil {
 		return online + last
 	}

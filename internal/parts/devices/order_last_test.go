@@ -18,11 +18,12 @@ func TestDormantDevicesComeLast(t *testing.T) {
 		"a-cut-off": func(e *entry) { e.state = judge.Unknown },
 		"available": func(e *entry) { e.rare.hasAvailability = true },
 		"detector":  func(e *entry) { e.ensureDeclared().hasDetector = true },
-		"recent":    func(e *entry) { e.lastSeen = r.at.Unix() },
+		"recent":    func(e *entry) { e.reported.lastSeen = r.at.Unix() },
 		"ruled":     func(*entry) {},
 		"watched":   func(e *entry) { e.probe = new(watcher) },
 	} {
-		e := entry{name: name, source: fromDeclaration, state: judge.Heard, lastSeen: r.at.Add(-day).Unix(), rare: new(rare)}
+		e := entry{name: name, source: fromDeclaration, state: judge.Heard, rare: new(rare)}
+		e.reported.lastSeen = r.at.Add(-day).Unix()
 		change(&e)
 		r.adopt(gateway, r.add(e))
 	}

@@ -81,10 +81,10 @@ func TestLastSeenSortsOnlineDevicesByTheirLastMessage(t *testing.T) {
 		return lastMessages{byClient: map[string]int64{"b": 300, "d": 500}, byTopic: map[string]int64{"zigbee2mqtt/c": 400}}
 	}
 	for name, began := range map[string]int64{"a": 200, "b": 100, "d": 100} {
-		r.add(entry{Client: snapshot.Client{ID: name}, name: name, source: fromClient, state: judge.Online, began: began})
+		r.add(entry{Client: snapshot.Client{ID: name, Connected: true, Since: began}, name: name, source: fromClient, state: judge.Online})
 	}
 	r.add(entry{name: "c", source: fromZigbee, state: judge.Online, rare: &rare{topic: "zigbee2mqtt/c"}})
-	r.add(entry{name: "gone", source: fromClient, state: judge.Offline, lastSeen: 600})
+	r.add(entry{name: "gone", source: fromClient, state: judge.Offline, reported: status{lastSeen: 600}})
 	if got, want := namesOf(r.mustList(t, listIn{Limit: 50, Sort: "last_seen"}, false)), "d c b a gone"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}

@@ -85,7 +85,7 @@ func (r *roster) subject(e *entry) *subject {
 			x.clients[m.ID] = true
 		}
 		if m.Connected {
-			x.stays = append(x.stays, stay{from: m.began * 1000, to: time.Now().Add(day).UnixMilli()})
+			x.stays = append(x.stays, stay{from: m.connectedAt() * 1000, to: time.Now().Add(day).UnixMilli()})
 		}
 	}
 	if e.source == fromZigbee {
@@ -222,7 +222,7 @@ func traceZigbee(ctx context.Context, h *recorder.Store, some []*subject, from t
 	for _, x := range some {
 		x.known = now.Add(day).UnixMilli()
 		if x.state == judge.Online || x.state == judge.Offline {
-			change(x, x.Since*1000, x.state == judge.Online)
+			change(x, x.stateSince*1000, x.state == judge.Online)
 		}
 		if x.known > from.UnixMilli() && x.state != judge.Heard {
 			byTopic[x.addPresence(of)] = x

@@ -43,7 +43,7 @@ func (x *subject) line(from, to time.Time) *DeviceLine {
 	gap := func(until int64) {
 		known := min(x.known, until)
 		unexplained := cause == "" || x.source == fromZigbee
-		alreadyOffline := x.hasLeft() && x.Since*1000 <= at
+		alreadyOffline := x.hasLeft() && x.stateSince*1000 <= at
 		if at < known && unexplained && !alreadyOffline {
 			unknownUntil(known)
 		}

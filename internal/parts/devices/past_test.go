@@ -97,7 +97,7 @@ func TestALineDoesNotGuessAcrossAGapInTheHistory(t *testing.T) {
 		},
 	} {
 		x := &subject{entry: &c.entry, traced: true, stays: c.stays, gateway: &subject{traced: c.gateway != nil, stays: c.gateway}}
-		x.toldSince = c.since
+		x.reported.since = c.since
 		x.markHistoryGaps(seconds(40, 60))
 		x.markAbsentGateway()
 		if got := describeLine(x, 1000); got != c.want {
@@ -133,7 +133,7 @@ func TestAGapBeforeALineCanHideItsFirstState(t *testing.T) {
 	for offlineFor, wantUnknown := range map[time.Duration]bool{2 * day: true, day / 2: false} {
 		x := &subject{entry: &entry{source: fromZigbee}, traced: true, known: from.Add(-offlineFor).UnixMilli()}
 		x.stays = []stay{{from: back.UnixMilli(), to: back.Add(day).UnixMilli()}}
-		x.toldSince = back.Unix()
+		x.reported.since = back.Unix()
 		x.markHistoryGaps(gapsInPresence(h, from))
 		if first := x.line(from, from.Add(day)).Gaps[0]; first.Unknown != wantUnknown {
 			t.Errorf("offline for %v: the line begins with %+v, want unknown: %t", offlineFor, first, wantUnknown)

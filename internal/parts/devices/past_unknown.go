@@ -75,11 +75,11 @@ func (x *subject) markHistoryGaps(gaps []stay) {
 	if len(gaps) == 0 || !x.traced {
 		return
 	}
-	stateBegan := cmp.Or(x.toldSince, time.Now().Unix()) * 1000
+	stateBegan := cmp.Or(x.reported.since, time.Now().Unix()) * 1000
 	if x.source == fromUser || x.source == fromClient {
 		x.markUnknown(x.doubtfulAbsences(gaps, stateBegan))
 	} else {
-		x.markUnknown(x.doubtfulStates(gaps, stateBegan+1000)) // toldSince is rounded down
+		x.markUnknown(x.doubtfulStates(gaps, stateBegan+1000)) // that time is rounded down
 	}
 }
 

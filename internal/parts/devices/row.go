@@ -86,12 +86,12 @@ func (e *entry) role() string {
 
 func (r *roster) row(e *entry, admin bool) DeviceRow {
 	x := DeviceRow{
-		ID: e.id(), Name: e.name, Type: sourceNames[e.source], State: e.state.String(), Since: timeOf(e.Since),
+		ID: e.id(), Name: e.name, Type: sourceNames[e.source], State: e.state.String(), Since: timeOf(e.stateSince),
 		Attention: e.attention.String(), Cause: e.cause, User: api.Shorten(e.User), ClientID: e.ID, Address: e.Address,
 		Group: e.group, Children: len(e.children()), Waiting: e.Waiting, Messages: e.Messages, Dormant: e.tier == dormant,
 	}
 	if e.state != judge.Online && e.cause != store.BrokerFailed { // after a crash, lastSeen is the next start
-		x.LastSeen = timeOf(e.lastSeen)
+		x.LastSeen = timeOf(e.reported.lastSeen)
 	}
 	if first := e.problems(1, admin); first != nil {
 		x.Problem = &first[0]

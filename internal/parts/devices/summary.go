@@ -99,7 +99,7 @@ func (r *roster) summarize(admin bool) (s summary) {
 		if e.attention != 0 {
 			troubled = append(troubled, int32(i))
 		}
-		if e.hasLeft() && !e.sleeps && e.Since > r.at.Add(-outageWithin).Unix() {
+		if e.hasLeft() && !e.sleeps && e.stateSince > r.at.Add(-outageWithin).Unix() {
 			left = append(left, int32(i))
 		}
 		if name := e.role(); admin && name != role.Role {
@@ -158,13 +158,13 @@ func (r *roster) together(some []int32) []int32 {
 	left := slices.DeleteFunc(slices.Clone(some), func(i int32) bool { return !r.all[i].hasLeft() })
 	var times []int64
 	for _, i := range left {
-		times = append(times, r.all[i].Since)
+		times = append(times, r.all[i].stateSince)
 	}
 	from, to, ok := judge.Together(times, 0)
 	if !ok {
 		return nil
 	}
-	return slices.DeleteFunc(left, func(i int32) bool { return r.all[i].Since < from || r.all[i].Since > to })
+	return slices.DeleteFunc(left, func(i int32) bool { return r.all[i].stateSince < from || r.all[i].stateSince > to })
 }
 
 // compare returns the traits that distinguish a subset of the devices from the rest. Both slices hold indexes into
@@ -172,11 +172,11 @@ func (r *roster) together(some []int32) []int32 {
 func (r *roster) compare(some, all []int32, admin bool) *DevicesAlike {
 	x := &DevicesAlike{Count: len(some)}
 	if together := r.together(some); float64(len(together)) >= most*float64(len(some)) {
-		from := r.all[together[0]].Since
+		from := r.all[together[0]].stateSince
 		to := int64(0)
 		for _, i := range together {
-			from = min(from, r.all[i].Since)
-			to = max(to, r.all[i].Since)
+			from = min(from, r.all[i].stateSince)
+			to = max(to, r.all[i].stateSince)
 		}
 		x.From = timeOf(from)
 		x.To = timeOf(to)

@@ -31,17 +31,14 @@ type DeviceProblem struct {
 // facts returns what is known about the device, as input for judge.Device.
 func (e *entry) facts() judge.Facts {
 	f := judge.Facts{
-		Told: e.told, Since: e.toldSince, LastSeen: e.lastSeen, BehindGateway: e.isBehindGateway(), End: cause.OfPresence(e.cause),
+		Told: e.reported.state, Since: e.reported.since, LastSeen: e.reported.lastSeen, End: cause.OfPresence(e.cause),
+		CutOff: e.isCutOff(), IsOwnGateway: e.reported.reason == clientUnavailable,
 	}
+	f.BehindGateway = f.IsOwnGateway || e.isBehindGateway()
 	x := e.rare
 	if x == nil {
 		return f
 	}
-	if e.Connected && e.told == judge.Offline { // the client is unavailable, see applyAvailability and applyToGateway
-		f.BehindGateway = true
-		f.IsOwnGateway = true
-	}
-	f.CutOff = x.cutOff
 	f.DetectorDown = x.isDeadDetector
 	if e.source == fromZigbee && (x.isDeadDetector || e.isDetector()) {
 		f.OfflineHint = zigbeeOfflineHint
@@ -61,18 +58,21 @@ func (e *entry) facts() judge.Facts {
 	return f
 }
 
-// applyVerdict decides the device's final state, e.state, and why the device needs attention. It also changes the
-// meaning of e.Since. Before the call, e.Since is when the reported state (e.told) began. Afterwards it is when e.state
-// began.
+func (r *roster) applyVerdicts() {
+	for i := range r.all {
+		r.all[i].applyVerdict(r.at)
+	}
+}
+
+// applyVerdict decides the device's final state, and why the device needs attention.
 func (e *entry) applyVerdict(now time.Time) {
-	e.toldSince = e.Since
 	f := e.facts()
 	if e.isDisabled() { // the owner wants it to be refused
 		f.Findings = slices.DeleteFunc(slices.Clone(f.Findings), func(x judge.Finding) bool { return x.Hazard+x.Probe == "" })
 	}
 	v := judge.Device(&f, now)
 	e.state = v.State
-	e.Since = v.Since
+	e.stateSince = v.Since
 	e.attention = v.Attention
 	if v.Refusal != nil {
 		e.Address = v.Refusal.Address

@@ -122,7 +122,7 @@ func (j *declaredJoin) addAvailability(isHeard func(topic string) bool) {
 // availabilityOf names the source that has given a device its state for the longest time, and those without a value.
 func (j *declaredJoin) availabilityOf(e *entry, isHeard func(topic string) bool) *probe.Availability {
 	x := new(probe.Availability)
-	text := map[judge.State]string{judge.Online: declared.On, judge.Offline: declared.Off}[e.told]
+	text := map[judge.State]string{judge.Online: declared.On, judge.Offline: declared.Off}[e.reported.state]
 	for _, field := range slices.Sorted(maps.Keys(declared.SourcesOfState(e.declared().entities))) {
 		source := j.declarations.Entity(field)
 		switch v := j.values[field]; {

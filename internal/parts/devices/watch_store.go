@@ -135,7 +135,7 @@ func (e *entry) tellsOffline() bool {
 	case fromZigbee, fromDeclaration:
 		return e.rare.hasAvailability
 	case fromProbe:
-		return e.told == judge.Online || e.told == judge.Offline
+		return e.reported.state == judge.Online || e.reported.state == judge.Offline
 	}
 	return true
 }
