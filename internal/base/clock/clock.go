@@ -93,3 +93,11 @@ func (c *Clock) Check() Change {
 	}
 	return x
 }
+
+// Earlier returns the earlier of two times.
+func Earlier(a, b time.Time) time.Time {
+	if a.After(b) {
+		return b
+	}
+	return a
+}

@@ -10,6 +10,12 @@ import (
 // maxStateJSON is the size of the largest state message that is decoded.
 const maxStateJSON = 256 << 10
 
+// IsOnline is SaysOnline for callers that take an unknown state for offline.
+func IsOnline(payload []byte) bool {
+	online, _ := SaysOnline(payload)
+	return online
+}
+
 // SaysOnline interprets a state message, such as a will, as plain text or JSON. known is false if the message says
 // neither that its device is online nor that it is offline.
 func SaysOnline(payload []byte) (online, known bool) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/base/reading"
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
@@ -92,7 +93,7 @@ func (x *subject) eventOf(m *recorder.Record) (e DeviceEvent) {
 		p, _ := store.ReadPresence(m.Payload) // only the broker publishes there
 		e = connectionEvent(m.Time(), p.Client, p.IsOnline(), p.Address, p.Reason)
 	case x.source == fromZigbee && m.Topic != x.topic:
-		e = connectionEvent(m.Time(), "", saysOnline(m.Payload), "", "")
+		e = connectionEvent(m.Time(), "", reading.IsOnline(m.Payload), "", "")
 	default:
 		e = x.sentEvent(m)
 	}

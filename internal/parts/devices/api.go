@@ -33,9 +33,10 @@ type API struct {
 	started     time.Time
 	connectedAs sync.Map // the id of a watched device to its login
 
-	values *feed // nil without a broker
-	joined joined
-	live   live
+	values   *feed // nil without a broker
+	networks ZigbeeNetworks
+	joined   joined
+	live     live
 }
 
 // Extend adds the device operations to an HTTP server.

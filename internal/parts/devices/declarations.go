@@ -61,27 +61,10 @@ func newDeclarations(a *API, f *feed) *declarations {
 	d.unread = map[string]bool{}
 	d.index.Store(new(declared.Index))
 	d.registry = declared.New(declared.Options{
-		Bytes: tableBytes(budget.OfProgram()), Ignores: d.isZigbee, Evicted: d.reportEvicted,
+		Bytes: tableBytes(budget.OfProgram()), Ignores: f.isZigbee, Evicted: d.reportEvicted,
 		MayPublish: func(who current.Sender, topic string) bool { return a.mayPublish != nil && a.mayPublish(who, topic) },
 	})
 	return d
-}
-
-// isZigbee reports whether a topic belongs to a gateway whose own list describes its devices.
-func (d *declarations) isZigbee(name string) bool {
-	const deepestBase = 4
-	end := 0
-	for range deepestBase {
-		slash := strings.IndexByte(name[end:], '/')
-		if slash < 0 {
-			break
-		}
-		end += slash + 1
-		if retained(d.feed.broker, name[:end]+gatewayList) != nil {
-			return true
-		}
-	}
-	return false
 }
 
 func (d *declarations) reportEvicted(owner current.Sender, count int) {
@@ -301,7 +284,7 @@ func (d *declarations) reread(ctx context.Context, topics map[string]bool, limit
 		}
 	}
 	for name := range topics {
-		if x := retained(f.broker, name); x != nil && !recorder.Hides(x.Message(), "", f.settings().Except) {
+		if x := f.retainedAt(name); x != nil && !recorder.Hides(x.Message(), "", f.settings().Except) {
 			f.Reread(current.Message{Topic: name, Payload: x.Message().Payload, Millis: x.Since.UnixMilli(), Source: sourceOf(x)})
 		}
 	}

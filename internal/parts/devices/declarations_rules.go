@@ -33,10 +33,10 @@ func (a ruleDeclarations) Replaces(r *reading.Reading) bool {
 }
 
 func (a ruleDeclarations) ListedName(topic string) string {
-	if !a.values.declarations.isZigbee(topic) {
+	if !a.values.isZigbee(topic) {
 		return ""
 	}
-	return strings.TrimPrefix(topic, zigbeeBase)
+	return strings.TrimPrefix(topic, ZigbeeDefaultBase)
 }
 
 func (a ruleDeclarations) Began() time.Time {
@@ -96,7 +96,7 @@ func (a ruleDeclarations) UnreadDetectors() (all []reading.Reading) {
 	x := a.values.index()
 	for _, d := range x.Devices {
 		for _, e := range d.Entities {
-			if e.UnreadHazard() != "" && x.IsEntitled(e) && !a.values.declarations.isZigbee(e.Topic) && !a.isGuessed(e) {
+			if e.UnreadHazard() != "" && x.IsEntitled(e) && !a.values.isZigbee(e.Topic) && !a.isGuessed(e) {
 				all = append(all, reading.Reading{Topic: e.Topic, Title: e.Name, Device: d.Name})
 			}
 		}

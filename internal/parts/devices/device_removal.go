@@ -60,7 +60,7 @@ func (a *API) removalOf(d *DeviceDetail, r *roster, e *entry) (all removal) {
 		all.say("Turn it off, or it returns.")
 	}
 	if g := e.asGateway(); g != nil && g.base != "" {
-		all.run("Delete its list of devices.", clearCommand(g.base+gatewayList))
+		all.run("Delete its list of devices.", clearCommand(g.base+ZigbeeListTopic))
 	}
 	var discovery []string
 	for _, x := range removed {
@@ -161,7 +161,7 @@ func (a *API) ownTopics(r *roster, some []*entry, heardOn string) (topics []stri
 			topics = append(topics, e.declared().topics...)
 		}
 		if e.source == fromZigbee && e.rare.hasAvailability {
-			topics = append(topics, e.rare.topic+availability)
+			topics = append(topics, e.rare.topic+ZigbeeAvailabilitySuffix)
 		}
 	}
 	for _, found := range a.values.find(wanted...) {

@@ -152,4 +152,4 @@ func (e *entry) offersRulesForAll() bool {
 }
 
 // isDetector reports whether zigbee2mqtt says that the device detects smoke, gas, carbon monoxide or a leak.
-func (e *entry) isDetector() bool { return e.definition() != nil && e.definition().hasDetector() }
+func (e *entry) isDetector() bool { return e.definition() != nil && e.definition().HasDetector() }

@@ -116,7 +116,7 @@ func (f *feed) keeps(name string) bool { return f.settings().Keeps(name) }
 
 // hearsAny reports whether the table learns of new messages on one of the topics, or would if there are none yet.
 func (f *feed) hearsAny(topics []string) bool {
-	isHeard := func(name string) bool { return f.keeps(name) || retained(f.broker, name) != nil }
+	isHeard := func(name string) bool { return f.keeps(name) || f.retainedAt(name) != nil }
 	return slices.ContainsFunc(topics, isHeard) || (topics == nil && f.hasHistory())
 }
 

@@ -35,9 +35,9 @@ type valueFile struct {
 
 // valueLine is a line of the file. The first line has the time of saving. Signs of life follow, and then the values.
 type valueLine struct {
-	SavedAt   int64       `json:"saved,omitempty"`      // in Unix milliseconds
-	LostUntil int64       `json:"lost_until,omitempty"` // see feed.lostUntil
-	Zigbee    *savedSigns `json:"zigbee,omitempty"`
+	SavedAt   int64             `json:"saved,omitempty"`      // in Unix milliseconds
+	LostUntil int64             `json:"lost_until,omitempty"` // see feed.lostUntil
+	Zigbee    *ZigbeeSavedSigns `json:"zigbee,omitempty"`
 	current.Saved
 }
 
@@ -63,7 +63,7 @@ func (f *feed) loadSigns() {
 		case line.SavedAt != 0:
 			saved = time.UnixMilli(line.SavedAt)
 		case line.Zigbee != nil:
-			f.declarations.api.restoreSigns(line.Zigbee, saved)
+			f.declarations.api.networks.Restore(line.Zigbee, saved)
 		default:
 			stop()
 		}
@@ -143,7 +143,7 @@ func (f *feed) lastingValues() func(*current.Value) bool {
 // isOrphan reports whether a value belonged to a stored user that was removed. The devices behind a gateway stay when
 // that gets another user.
 func (f *feed) isOrphan(v *current.Value) bool {
-	return f.declarations.api.isRemoved(v.Sender) && !reading.IsDeclared(v.Field) && !f.declarations.isZigbee(v.Topic)
+	return f.declarations.api.isRemoved(v.Sender) && !reading.IsDeclared(v.Field) && !f.isZigbee(v.Topic)
 }
 
 // saveValuesIfDue saves the table once a day. It does so sooner if the file has values that were removed, or if the
@@ -171,7 +171,7 @@ func (f *feed) saveValues() {
 	file.hasExcluded = false
 	file.removals = f.Removals()
 	head := []valueLine{{SavedAt: now.UnixMilli(), LostUntil: f.lostUntil.Load()}}
-	for _, signs := range f.declarations.api.signsToSave(f) {
+	for _, signs := range f.declarations.api.networks.Save(f.declarations.api.zigbeeSource(f.broker), f.keeps) {
 		head = append(head, valueLine{Zigbee: &signs})
 	}
 	file.write(func(yield func(valueLine) bool) {

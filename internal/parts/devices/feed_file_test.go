@@ -207,11 +207,11 @@ func TestARepeatIsNoSignOfLifeAfterARestart(t *testing.T) {
 		var first time.Time
 		for _, name := range []string{"door", "gate"} { // a rename repeats the state
 			list := fmt.Appendf(nil, `[{"friendly_name":%q,"ieee_address":"0x1","type":"EndDevice"}]`, name)
-			s.check(s.broker.Publish(s.t.Context(), broker.Message{Topic: zigbeeBase + gatewayList, Payload: list, Retain: true}))
-			s.check(s.broker.Publish(s.t.Context(), broker.Message{Topic: zigbeeBase + name, Payload: []byte("{}"), Retain: true}))
+			s.check(s.broker.Publish(s.t.Context(), broker.Message{Topic: ZigbeeDefaultBase + ZigbeeListTopic, Payload: list, Retain: true}))
+			s.check(s.broker.Publish(s.t.Context(), broker.Message{Topic: ZigbeeDefaultBase + name, Payload: []byte("{}"), Retain: true}))
 			time.Sleep(time.Second)
 			s.restart(func() {})
-			heard := s.declarations.api.signsToSave(s.feed)[0].Devices[0].Heard
+			heard := s.declarations.api.networks.Save(ZigbeeSource{Broker: s.broker}, s.keeps)[0].Devices[0].Heard
 			first = cmp.Or(first, heard)
 			if heard.IsZero() || !heard.Equal(first) {
 				s.t.Errorf("%s: got the sign of life %v, want %v", name, heard, first)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
@@ -40,7 +41,7 @@ func (f *feed) readRetained() {
 		return
 	}
 	senders := sync.OnceValue(f.retainedSenders)
-	from := notAfter(s.last, began.Round(0)).Add(-2 * time.Second) // their times are rounded down
+	from := clock.Earlier(s.last, began.Round(0)).Add(-2 * time.Second) // their times are rounded down
 	count := 0
 	_ = f.broker.Retained("#", "", func(x broker.RetainedInfo) bool { // the filter is valid
 		count++
@@ -60,8 +61,8 @@ func (f *feed) readRetained() {
 		}
 		return true
 	})
-	f.Remove(func(v *current.Value) bool { return v.Source.IsRetained() && retained(f.broker, v.Topic) == nil })
-	f.declarations.remove(func(d *declared.Declaration) bool { return !f.keeps(d.Topic) && retained(f.broker, d.Topic) == nil })
+	f.Remove(func(v *current.Value) bool { return v.Source.IsRetained() && f.retainedAt(v.Topic) == nil })
+	f.declarations.remove(func(d *declared.Declaration) bool { return !f.keeps(d.Topic) && f.retainedAt(d.Topic) == nil })
 	s.last = began
 	if count >= smallRoster {
 		s.next = time.Now().Add(min(rosterReuseFactor*time.Since(began), lifeOfRoster))
@@ -77,7 +78,7 @@ func sourceOf(m *broker.RetainedInfo) current.Source {
 
 // isStillImported asks the broker itself, because the last scan may be old.
 func (f *feed) isStillImported(topic string) bool {
-	m := retained(f.broker, topic)
+	m := f.retainedAt(topic)
 	return m != nil && snapshot.IsImported(m)
 }
 
@@ -96,3 +97,10 @@ func (f *feed) recentSenders(test func(*broker.Activity) bool) map[string]string
 	}
 	return all
 }
+
+func (f *feed) retainedAt(topic string) *broker.RetainedInfo {
+	return f.broker.RetainedLevel(topic).Message
+}
+
+// isZigbee reports whether a topic belongs to a gateway whose own list describes its devices.
+func (f *feed) isZigbee(topic string) bool { return ZigbeeOwnsTopic(f.broker, topic) }

@@ -79,10 +79,10 @@ func TestWhichGatewaysAreDown(t *testing.T) {
 	}{
 		"offline":                     {entry{}, "", hour, true},
 		"the broker has just started": {entry{}, "", 20 * time.Second, false},
-		"never connected":             {entry{reported: status{state: judge.Never}}, zigbeeBase, hour, false},
-		"disabled":                    {entry{user: &identity.User{Profile: &identity.Profile{Disabled: true}}}, zigbeeBase, hour, false},
+		"never connected":             {entry{reported: status{state: judge.Never}}, ZigbeeDefaultBase, hour, false},
+		"disabled":                    {entry{user: &identity.User{Profile: &identity.Profile{Disabled: true}}}, ZigbeeDefaultBase, hour, false},
 		"a short run":                 {entry{sleeps: true}, "", hour, false},
-		"a short run of zigbee2mqtt":  {entry{sleeps: true}, zigbeeBase, hour, true},
+		"a short run of zigbee2mqtt":  {entry{sleeps: true}, ZigbeeDefaultBase, hour, true},
 		"its watch allows a day":      {entry{probe: &watcher{device: "user:x", limit: runLimit}}, "", hour, false},
 	} {
 		r := &roster{at: time.Now(), all: []entry{c.entry}}

@@ -25,6 +25,8 @@ type UnguardedGateway struct {
 	Detectors int    `json:"detectors" doc:"Its devices that can report smoke, gas, carbon monoxide or a leak."`
 }
 
+const maxUnguarded = 20
+
 // unguarded returns the first few gateways and devices to which asking for all detectors would add an alert. rules are
 // those for all detectors. lacking counts the detectors that need a watch, by their gateway if that is listed.
 func (a *API) unguarded(r *roster, rules []monitor.StoredProbe, lacking map[*entry]int) (all []UnguardedGateway) {
@@ -32,7 +34,7 @@ func (a *API) unguarded(r *roster, rules []monitor.StoredProbe, lacking map[*ent
 	for _, i := range slices.Concat(r.gateways, r.detectors) {
 		e := &r.all[i]
 		g := e.asGateway()
-		if len(all) == maxGateways {
+		if len(all) == maxUnguarded {
 			break
 		}
 		if lacking[e] == 0 && slices.ContainsFunc(rules, e.isInNetworkOf) && (g == nil || !a.lacksWatch(r, e, stored)) {

@@ -61,7 +61,7 @@ type rare struct {
 	gateway  string // the base topic, if this device is a zigbee2mqtt gateway
 
 	asGateway  *gateway
-	definition *zigbeeDefinition
+	definition *ZigbeeDefinition
 	declared   *declaredPart
 	idPrefix   string // keeps the devices of two gateways apart
 	matches    []DeviceMatch
@@ -147,6 +147,7 @@ type roster struct {
 	alarms     uint64              // the revision of the current values
 	strangers  []judge.Finding     // refusals of clients that are no devices, the latest first
 
+	networks     []ZigbeeNetwork
 	declarations *declared.Index // nil without a broker
 	rowOf        map[*declared.Device]int32
 	detectors    []int32 // the known detectors that are not behind a listed gateway
@@ -229,9 +230,8 @@ func (r *roster) lookUp(kind, name string) int32 {
 type joined struct {
 	mu     sync.Mutex // held while a roster is made; guards the fields below
 	roster *roster
-	took   time.Duration           // to make the roster
-	timer  *time.Timer             // frees the memory
-	zigbee map[string]*zigbeeCache // by base topic
+	took   time.Duration // to make the roster
+	timer  *time.Timer   // frees the memory
 	nodes  map[string]*otherNode
 
 	senders      senderCache

@@ -55,8 +55,8 @@ func (a *API) isForgotten(r *roster, v *current.Value) bool {
 	if r.zigbeeAt(v.Topic) >= 0 {
 		return false
 	}
-	for base, z := range a.joined.zigbee {
-		if strings.HasPrefix(v.Topic, base) && z.list.since >= v.At.Unix() && z.isList && len(z.devices) < maxZigbee {
+	for _, n := range r.networks {
+		if strings.HasPrefix(v.Topic, n.Base) && n.ListedAt.Unix() >= v.At.Unix() && n.IsComplete {
 			return true
 		}
 	}
@@ -67,7 +67,7 @@ func (a *API) isForgotten(r *roster, v *current.Value) bool {
 // topic of its own, one level below.
 func (r *roster) zigbeeAt(topic string) int32 {
 	for _, name := range []string{topic, path.Dir(topic)} {
-		if i, ok := r.others["zigbee:"+strings.TrimPrefix(name, zigbeeBase)]; ok && r.all[i].rare.topic == name {
+		if i, ok := r.others["zigbee:"+strings.TrimPrefix(name, ZigbeeDefaultBase)]; ok && r.all[i].rare.topic == name {
 			return i
 		}
 	}

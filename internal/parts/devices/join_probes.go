@@ -135,7 +135,7 @@ func (r *roster) named(by *watcher, name string) int32 {
 		return i
 	}
 	if kind != "client" && len(r.others) > 0 {
-		short := strings.TrimSuffix(strings.TrimPrefix(name, zigbeeBase), availability) // a filter without wildcards names the topic
+		short := strings.TrimSuffix(strings.TrimPrefix(name, ZigbeeDefaultBase), ZigbeeAvailabilitySuffix) // a filter without wildcards names the topic
 		if i, ok := r.others["zigbee:"+short]; ok {
 			return i
 		}

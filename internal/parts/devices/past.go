@@ -7,6 +7,7 @@ import (
 	"maps"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/base/reading"
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
@@ -35,14 +36,6 @@ func (a *API) recorded() *recorder.Store {
 		return nil
 	}
 	return a.history.Messages()
-}
-
-// notAfter returns the earlier of two times.
-func notAfter(at, limit time.Time) time.Time {
-	if at.After(limit) {
-		return limit
-	}
-	return at
 }
 
 // recordsPresence reports whether the history records presence messages, which show when clients were connected.
@@ -104,7 +97,7 @@ func (x *subject) addPresence(to *recorder.Senders) (key string) {
 	case fromClient:
 		key = store.PresenceTopic(x.name)
 	case fromZigbee:
-		key = x.topic + availability
+		key = x.topic + ZigbeeAvailabilitySuffix
 	default:
 		return ""
 	}
@@ -232,7 +225,7 @@ func traceZigbee(ctx context.Context, h *recorder.Store, some []*subject, from t
 		return nil
 	}
 	return h.ReadBack(ctx, recorder.Period{From: from.Add(-latestWithin)}, of, func(m *recorder.Record) bool {
-		change(byTopic[m.Topic], m.Millis, saysOnline(m.Payload))
+		change(byTopic[m.Topic], m.Millis, reading.IsOnline(m.Payload))
 		if m.Millis < from.UnixMilli() {
 			delete(of.Topics, m.Topic)
 		}

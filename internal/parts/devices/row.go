@@ -106,7 +106,7 @@ func (r *roster) row(e *entry, admin bool) DeviceRow {
 	justLeft := e.state == judge.Offline && r.at.Sub(x.Since) < outageWithin
 	x.Asleep = justLeft && e.sleeps && isBroken(e.cause) && e.attention == judge.Fine
 	if d := e.definition(); d != nil {
-		x.Model = d.title()
+		x.Model = d.Title()
 	} else if e.declared() != nil {
 		x.Model = e.declared().model
 	}

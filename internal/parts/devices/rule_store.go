@@ -91,7 +91,7 @@ func (e *entry) gatewayBase() string {
 	case e.asGateway() != nil && e.asGateway().base != "":
 		return e.asGateway().base
 	case e.source == fromUser && e.user.Kind == "zigbee2mqtt":
-		return zigbeeBase
+		return ZigbeeDefaultBase
 	}
 	return ""
 }

@@ -224,7 +224,7 @@ func (s *DeviceSeries) thinInterval() {
 func (r *roster) valueSubject(e *entry, topic string) *subject {
 	x := r.subject(e)
 	if e.rare != nil && e.rare.gateway != "" {
-		x.topic = e.rare.gateway + gatewayState
+		x.topic = e.rare.gateway + ZigbeeStateTopic
 	} else if e.source == fromProbe && !e.isAtOtherBroker() {
 		x.topic = topic
 	}

@@ -43,7 +43,7 @@ func newSeries(v *current.Value) DeviceSeries {
 
 // markOutdated marks a value if its sensor has failed since, or if it says that a device is online which has left.
 func (s *DeviceSeries) markOutdated(hasLeft bool) {
-	claimsOnline := reading.IsOnlineState(s.Name, s.Value) && saysOnline([]byte(s.Value))
+	claimsOnline := reading.IsOnlineState(s.Name, s.Value) && reading.IsOnline([]byte(s.Value))
 	if s.failed || (hasLeft && claimsOnline) {
 		s.addRemark("outdated")
 	}
@@ -54,10 +54,10 @@ func (s *DeviceSeries) addRemark(text string) {
 }
 
 // interpret adds what is known about the values of a device behind zigbee2mqtt.
-func (s *DeviceSeries) interpret(exposed zigbeeField) {
-	s.Unit = cmp.Or(s.Unit, exposed.unit)
+func (s *DeviceSeries) interpret(exposed ZigbeeField) {
+	s.Unit = cmp.Or(s.Unit, exposed.Unit)
 	s.Low = s.mayBeLow
-	if cmp.Or(exposed.name, s.Field) == "contact" {
+	if cmp.Or(exposed.Name, s.Field) == "contact" {
 		s.Meaning = reading.ContactMeaning(s.Value)
 	}
 }

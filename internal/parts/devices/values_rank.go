@@ -41,8 +41,8 @@ const (
 )
 
 // rankOf ranks a series that still has the name of its quantity. exposed is what zigbee2mqtt says about the field.
-func rankOf(s *DeviceSeries, exposed zigbeeField) int {
-	name := strings.ToLower(cmp.Or(exposed.name, s.Name))
+func rankOf(s *DeviceSeries, exposed ZigbeeField) int {
+	name := strings.ToLower(cmp.Or(exposed.Name, s.Name))
 	path := strings.Split(strings.ToLower(s.Field), ".")
 	isInPath := func(object string) bool { return slices.Contains(path, object) }
 	switch {
@@ -50,7 +50,7 @@ func rankOf(s *DeviceSeries, exposed zigbeeField) int {
 		return rankOfDeclared(s)
 	case s.Alarm:
 		return rankAlarm
-	case exposed.role == roleSetting:
+	case exposed.Role == ZigbeeRoleSetting:
 		return rankSetting
 	case slices.Contains(housekeepingNames, name) || slices.ContainsFunc(housekeepingObjects, isInPath):
 		return rankHousekeeping
@@ -65,7 +65,7 @@ func rankOf(s *DeviceSeries, exposed zigbeeField) int {
 	switch i := slices.IndexFunc(mainNames, func(main string) bool { return main == name || main == withoutChannel }); {
 	case i >= 0:
 		return rankMain + i
-	case exposed.role == roleAside:
+	case exposed.Role == ZigbeeRoleAside:
 		return rankSetting
 	case s.Numeric:
 		return rankNumber
@@ -75,12 +75,12 @@ func rankOf(s *DeviceSeries, exposed zigbeeField) int {
 
 // ranked names the series of the device, and sorts them with the most informative first.
 func (e *entry) ranked(all []DeviceSeries) []DeviceSeries {
-	zigbee := e.definition()
+	definition := e.definition()
 	for i := range all {
 		s := &all[i]
-		var exposed zigbeeField
-		if zigbee != nil {
-			exposed = zigbee.Fields.find(s.Field)
+		var exposed ZigbeeField
+		if definition != nil {
+			exposed = definition.Fields.Find(s.Field)
 			s.interpret(exposed)
 		}
 		s.rank = rankOf(s, exposed)
@@ -90,7 +90,7 @@ func (e *entry) ranked(all []DeviceSeries) []DeviceSeries {
 		}
 		if s.imported {
 			s.addRemark("last known")
-		} else if zigbee == nil { // zigbee2mqtt also sends null after each action
+		} else if definition == nil { // zigbee2mqtt also sends null after each action
 			s.markOutdated(e.hasLeft())
 		}
 	}

@@ -2,6 +2,7 @@ package devices
 
 import (
 	"cmp"
+	"encoding/json"
 	"strings"
 	"testing"
 	"time"
@@ -11,14 +12,21 @@ import (
 )
 
 // valuesOf returns the ranked values of a device with these messages.
-func valuesOf(zigbee *zigbeeDefinition, messages ...string) []DeviceSeries {
+func valuesOf(definition *ZigbeeDefinition, messages ...string) []DeviceSeries {
 	table := current.New(current.Options{Bytes: 1 << 20})
 	for _, m := range messages {
 		topic, payload, _ := strings.Cut(m, " ")
 		table.Refill(func(string) bool { return true }).Add(current.Message{Topic: topic, Payload: []byte(payload)})
 	}
-	e := entry{rare: &rare{definition: zigbee}}
+	e := entry{rare: &rare{definition: definition}}
 	return e.ranked(seriesOf(table.Matching(func(*current.Value) bool { return true })))
+}
+
+func definitionsOf(t *testing.T, list string) (all []ZigbeeDefinition) {
+	if err := json.Unmarshal([]byte(list), &all); err != nil {
+		t.Fatal(err)
+	}
+	return all
 }
 
 // openChart returns a chart that takes every value.
@@ -29,9 +37,9 @@ func openChart(step int64) *chart {
 
 // showsInList checks the values in the row of a device. Each message is a topic, a blank and a payload. The newest
 // comes first.
-func showsInList(t *testing.T, zigbee *zigbeeDefinition, want string, messages ...string) {
+func showsInList(t *testing.T, definition *ZigbeeDefinition, want string, messages ...string) {
 	t.Helper()
-	texts := each(brief(valuesOf(zigbee, messages...)), func(v DeviceValue) string {
+	texts := each(brief(valuesOf(definition, messages...)), func(v DeviceValue) string {
 		text := v.Name + " " + cmp.Or(v.Meaning, v.Value+v.Unit)
 		if v.Low {
 			text += " low"
@@ -66,24 +74,23 @@ func TestUnitsAreOnlyThoseThatAreStated(t *testing.T) {
 	showsInList(t, nil, "Temperature 70°F, Humidity 40", `t {"AM2301":{"Humidity":40,"Temperature":70},"TempUnit":"F"}`)
 	showsInList(t, nil, "Temperature 70", `t {"Temperature":70}`)
 	showsInList(t, nil, "t 3bar", `t {"value":3,"unit":"bar"}`)
-	list := parseList([]byte(`[{"friendly_name":"new","definition":null},
-		{"friendly_name":"valve","definition":{"vendor":"Danfoss","model":"014G2461","exposes":[7,
-		{"type":"climate","features":[{"property":"local_temperature","unit":"°C"}]},{"property":"battery","unit":"%"}]}}]`), nil)
+	list := definitionsOf(t, `[null, {"vendor":"Danfoss","model":"014G2461","exposes":[7,
+		{"type":"climate","features":[{"property":"local_temperature","unit":"°C"}]},{"property":"battery","unit":"%"}]}]`)
 	const report = `z/valve {"battery":80,"local_temperature":19}`
-	showsInList(t, &list[0].Definition, "local_temperature 19, battery 80", report)
-	showsInList(t, &list[1].Definition, "local_temperature 19°C, battery 80%", report)
-	if got := list[0].Definition.title() + "," + list[1].Definition.title(); got != ",Danfoss 014G2461" {
+	showsInList(t, &list[0], "local_temperature 19, battery 80", report)
+	showsInList(t, &list[1], "local_temperature 19°C, battery 80%", report)
+	if got := list[0].Title() + "," + list[1].Title(); got != ",Danfoss 014G2461" {
 		t.Errorf("got the models %q", got)
 	}
 }
 
 func TestDoorsAndBatteries(t *testing.T) {
-	zigbee := new(zigbeeDefinition)
-	showsInList(t, zigbee, "contact closed, battery 100", `z/door {"battery":100,"contact":true,"device_temperature":21,"voltage":3025}`)
-	showsInList(t, zigbee, "contact open, battery_low true low", `z/door {"battery_low":true,"contact":false}`)
+	definition := new(ZigbeeDefinition)
+	showsInList(t, definition, "contact closed, battery 100", `z/door {"battery":100,"contact":true,"device_temperature":21,"voltage":3025}`)
+	showsInList(t, definition, "contact open, battery_low true low", `z/door {"battery_low":true,"contact":false}`)
 	showsInList(t, nil, "contact true", `door {"contact":true}`)
 	const climate = `t {"battery":12,"humidity":50,"pressure":990,"temperature":20}`
-	showsInList(t, zigbee, "temperature 20, humidity 50, battery 12 low", climate)
+	showsInList(t, definition, "temperature 20, humidity 50, battery 12 low", climate)
 	showsInList(t, nil, "temperature 20, humidity 50, battery 12", climate) // these may be volts
 	showsInList(t, nil, "battery 9% low", `s/status/devicepower:0 {"battery":{"percent":9}}`)
 	showsInList(t, nil, "battery external power", `s/status/devicepower:0 {"battery":{"percent":0},"external":{"present":true}}`)
@@ -121,26 +128,26 @@ func TestEqualNamesStayApart(t *testing.T) {
 }
 
 func TestAlarmsComeFirst(t *testing.T) {
-	zigbee := new(zigbeeDefinition)
-	showsInList(t, zigbee, "water_leak true alarm, smoke false, contact closed", `z/a {"contact":true,"smoke":false,"water_leak":true}`)
-	showsInList(t, zigbee, "carbon_monoxide true alarm, gas true alarm, smoke true alarm",
+	definition := new(ZigbeeDefinition)
+	showsInList(t, definition, "water_leak true alarm, smoke false, contact closed", `z/a {"contact":true,"smoke":false,"water_leak":true}`)
+	showsInList(t, definition, "carbon_monoxide true alarm, gas true alarm, smoke true alarm",
 		`z/a {"battery":1,"carbon_monoxide":true,"gas":true,"smoke":true}`)
 	showsInList(t, nil, "smoke true alarm, battery 90%", `s/status/devicepower:0 {"battery":{"percent":90}}`,
 		`s/status/smoke:0 {"alarm":true}`)
-	showsInList(t, zigbee, "gas 1", `z/meter {"gas":1}`)
+	showsInList(t, definition, "gas 1", `z/meter {"gas":1}`)
 }
 
 func TestExposesTellValuesFromSettings(t *testing.T) {
-	list := parseList([]byte(`[{"friendly_name":"a","definition":{"exposes":[
+	list := definitionsOf(t, `[{"exposes":[
 		{"type":"switch","features":[{"name":"state","property":"state_l1","access":7}]},
 		{"property":"countdown","access":7},{"property":"brightness","access":7,"category":"config"},
 		{"property":"action","access":1,"category":"diagnostic"},{"property":"faults","access":1,"category":"diagnostic"},
 		{"type":"composite","property":"night","access":7,"features":[{"property":"temperature","unit":"°C"}]},
-		{"type":"numeric","property":"gas","access":1},{"property":"flow","access":1}]}},
-		{"friendly_name":"b","definition":{"exposes":[{"type":"binary","property":"gas","access":1}]}}]`), nil)
-	showsInList(t, &list[0].Definition, "state_l1 ON, action single, flow 2",
+		{"type":"numeric","property":"gas","access":1},{"property":"flow","access":1}]},
+		{"exposes":[{"type":"binary","property":"gas","access":1}]}]`)
+	showsInList(t, &list[0], "state_l1 ON, action single, flow 2",
 		`z/a {"action":"single","brightness":9,"countdown":0,"faults":0,"flow":2,"night":{"temperature":17},"state_l1":"ON"}`)
-	if list[0].Definition.hasDetector() || !list[1].Definition.hasDetector() {
+	if list[0].HasDetector() || !list[1].HasDetector() {
 		t.Error("want a detector only where gas is binary")
 	}
 }

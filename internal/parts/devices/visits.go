@@ -209,7 +209,7 @@ func (s *visits) watch(clientID string) {
 func (s *visits) visitOf(x snapshot.Visit) *visit {
 	v := &visit{
 		Client: strings.Clone(phrase.Cut(x.ClientID, maxText)), User: strings.Clone(phrase.Cut(x.User, maxText)), Address: x.Address,
-		Began: x.Began.UnixMilli(), Cause: phrase.Cut(x.Reason, maxText), Gateway: baseOf(x.Will),
+		Began: x.Began.UnixMilli(), Cause: phrase.Cut(x.Reason, maxText), Gateway: ZigbeeBaseOf(x.Will),
 	}
 	if !x.Ended.IsZero() {
 		v.Ended = x.Ended.UnixMilli()

@@ -9,49 +9,47 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/reading"
 )
 
-// zigbeeDefinition is what zigbee2mqtt knows about the model of a device.
-type zigbeeDefinition struct {
+// ZigbeeDefinition is what zigbee2mqtt knows about the model of a device.
+type ZigbeeDefinition struct {
 	Vendor string       `json:"vendor"`
 	Model  string       `json:"model"`
-	Fields zigbeeFields `json:"exposes"`
+	Fields ZigbeeFields `json:"exposes"`
 }
 
-// definition returns zigbee2mqtt's description of the device's model, or nil if it is not a Zigbee device.
-func (e *entry) definition() *zigbeeDefinition {
-	if e.rare == nil {
-		return nil
-	}
-	return e.rare.definition
+// maxName limits the bytes of a vendor, a model and the name of a field.
+const maxName = 100
+
+// Title returns the vendor and the model.
+func (d *ZigbeeDefinition) Title() string {
+	return strings.TrimSpace(phrase.Shorten(d.Vendor, maxName) + " " + phrase.Shorten(d.Model, maxName))
 }
 
-func (d *zigbeeDefinition) title() string {
-	return strings.TrimSpace(phrase.Shorten(d.Vendor, maxValueBytes) + " " + phrase.Shorten(d.Model, maxValueBytes))
-}
-
-// hasDetector reports whether the model can report smoke, gas, carbon monoxide or a leak.
-func (d *zigbeeDefinition) hasDetector() bool {
+// HasDetector reports whether the model can report smoke, gas, carbon monoxide or a leak.
+func (d *ZigbeeDefinition) HasDetector() bool {
 	return slices.ContainsFunc(reading.AlarmFields(), func(field string) bool { return d.Fields[field].detects })
 }
 
-// zigbeeFields describes the fields of a device's messages, by their paths. It omits fields with nothing to say.
-type zigbeeFields map[string]zigbeeField
+// ZigbeeFields describes the fields of a device's messages, by their paths. It omits fields with nothing to say.
+type ZigbeeFields map[string]ZigbeeField
 
-type zigbeeField struct {
-	name    string // set if it differs from the field: state for state_l1
-	unit    string
-	role    zigbeeRole
+// ZigbeeField describes one field.
+type ZigbeeField struct {
+	Name    string // set if it differs from the field: state for state_l1
+	Unit    string
+	Role    ZigbeeRole
 	detects bool // it has the name of an alarm, and is no number
 }
 
-// zigbeeRole tells whether a field shows what a device is for.
-type zigbeeRole uint8
+// ZigbeeRole tells whether a field shows what a device is for.
+type ZigbeeRole uint8
 
+// The roles.
 const (
-	roleValue zigbeeRole = iota
-	// roleAside is for diagnostics, and for what is writable outside a function such as a light. Most such fields are
+	ZigbeeRoleValue ZigbeeRole = iota
+	// ZigbeeRoleAside is for diagnostics, and for what is writable outside a function such as a light. Most such fields are
 	// settings, but some are main values, such as a button's action.
-	roleAside
-	roleSetting
+	ZigbeeRoleAside
+	ZigbeeRoleSetting
 )
 
 const (
@@ -59,11 +57,11 @@ const (
 	maxFeatures = 40  // of one function of a device, such as its thermostat
 )
 
-// find returns the description of a field. A field within an object or a list has at least the role of that container.
-func (all zigbeeFields) find(path string) zigbeeField {
+// Find returns the description of a field. A field within an object or a list has at least the role of that container.
+func (all ZigbeeFields) Find(path string) ZigbeeField {
 	f := all[path]
-	if container, _, isNested := strings.Cut(path, "."); isNested && all[container].role != roleValue {
-		f.role = roleSetting
+	if container, _, isNested := strings.Cut(path, "."); isNested && all[container].Role != ZigbeeRoleValue {
+		f.Role = ZigbeeRoleSetting
 	}
 	return f
 }
@@ -75,8 +73,8 @@ type expose struct {
 }
 
 // UnmarshalJSON reads the list of what a device exposes.
-func (all *zigbeeFields) UnmarshalJSON(text []byte) error {
-	*all = zigbeeFields{}
+func (all *ZigbeeFields) UnmarshalJSON(text []byte) error {
+	*all = ZigbeeFields{}
 	var item struct { // it is large, so the entries share it
 		expose
 		Features [maxFeatures]expose
@@ -99,26 +97,26 @@ func (all *zigbeeFields) UnmarshalJSON(text []byte) error {
 	return nil
 }
 
-func (all zigbeeFields) add(path string, e expose, inFunction bool) {
+func (all ZigbeeFields) add(path string, e expose, inFunction bool) {
 	const writable = 2 // a bit of Access
 	if path == "" || len(path) > reading.MaxName || len(all) == maxFields {
 		return
 	}
-	f := zigbeeField{detects: e.Type == "binary" && reading.Quantity{Field: path}.IsDetector()}
+	f := ZigbeeField{detects: e.Type == "binary" && reading.Quantity{Field: path}.IsDetector()}
 	if e.Name != e.Property {
-		f.name = phrase.Cut(e.Name, maxValueBytes)
+		f.Name = phrase.Cut(e.Name, maxName)
 	}
 	if len(e.Unit) <= reading.MaxUnit {
-		f.unit = e.Unit
+		f.Unit = e.Unit
 	}
 	drivesFunction := inFunction && e.Type != "composite" // a colour has no single value
 	switch {
 	case e.Category == "config":
-		f.role = roleSetting
+		f.Role = ZigbeeRoleSetting
 	case e.Category != "" || (e.Access&writable != 0 && !drivesFunction):
-		f.role = roleAside
+		f.Role = ZigbeeRoleAside
 	}
-	if f != (zigbeeField{}) {
+	if f != (ZigbeeField{}) {
 		all[path] = f
 	}
 }

@@ -5,12 +5,14 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
 )
 
 // The time of a Zigbee device's last value may be that of a repeat, so its last sign of life is saved with the values.
 
-// savedSigns are the signs of life behind one gateway. They are stored, so the names in JSON must stay.
-type savedSigns struct {
+// ZigbeeSavedSigns are the signs of life behind one gateway. They are stored, so the names in JSON must stay.
+type ZigbeeSavedSigns struct {
 	Base    string      `json:"base"`
 	Devices []savedSign `json:"devices"`
 }
@@ -22,14 +24,14 @@ type savedSign struct {
 	Offline time.Time `json:"offline,omitzero"`
 }
 
-// signsToSave brings the signs of life up to date, and returns those on the topics of the history.
-func (a *API) signsToSave(f *feed) (all []savedSigns) {
-	a.joined.mu.Lock()
-	defer a.joined.mu.Unlock()
-	for _, base := range a.updateZigbee(context.Background(), f.broker, slices.Sorted(maps.Keys(a.joined.zigbee)), time.Now()) {
-		saved := savedSigns{Base: base}
-		for name, x := range a.joined.zigbee[base].signs.devices {
-			if f.keeps(name) {
+// Save brings the signs of life up to date, and returns those on the topics for which keeps is true.
+func (n *ZigbeeNetworks) Save(from ZigbeeSource, keeps func(topic string) bool) (all []ZigbeeSavedSigns) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, network := range n.read(context.Background(), from, slices.Sorted(maps.Keys(n.all))) {
+		saved := ZigbeeSavedSigns{Base: network.Base}
+		for name, x := range n.all[network.Base].signs.devices {
+			if keeps(name) {
 				saved.Devices = append(saved.Devices, savedSign{name, x.address, x.heard, x.offline})
 			}
 		}
@@ -38,19 +40,19 @@ func (a *API) signsToSave(f *feed) (all []savedSigns) {
 	return all
 }
 
-// restoreSigns takes the signs of life that were saved at the given time. It must precede the first list of devices.
-func (a *API) restoreSigns(saved *savedSigns, at time.Time) {
+// Restore takes the signs of life that were saved at the given time. It must precede the first call of Read.
+func (n *ZigbeeNetworks) Restore(saved *ZigbeeSavedSigns, at time.Time) {
 	now := time.Now()
-	z := &zigbeeCache{signs: signsOfLife{devices: map[string]*lastSign{}}}
+	c := &cache{signs: signsOfLife{devices: map[string]*lastSign{}}}
 	for _, x := range saved.Devices {
-		z.signs.devices[x.Topic] = &lastSign{
-			address: x.Address, heard: notAfter(x.Heard, now), offline: x.Offline, saved: notAfter(at, now),
+		c.signs.devices[x.Topic] = &lastSign{
+			address: x.Address, heard: clock.Earlier(x.Heard, now), offline: x.Offline, saved: clock.Earlier(at, now),
 		}
 	}
-	a.joined.mu.Lock()
-	defer a.joined.mu.Unlock()
-	if a.joined.zigbee == nil {
-		a.joined.zigbee = map[string]*zigbeeCache{}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.all == nil {
+		n.all = map[string]*cache{}
 	}
-	a.joined.zigbee[saved.Base] = z
+	n.all[saved.Base] = c
 }

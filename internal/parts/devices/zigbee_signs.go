@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
 )
@@ -22,8 +23,10 @@ const (
 )
 
 const (
-	// zigbeePast is how far back the history is searched for the last message of a Zigbee device.
-	zigbeePast = 31 * 24 * time.Hour
+	// searchedPast is how far back the history is searched for the last message of a Zigbee device.
+	searchedPast = 31 * 24 * time.Hour
+	// searchTime limits the duration of one search.
+	searchTime = 2 * time.Second
 	// maxSignals limits the messages that one search of the history collects.
 	maxSignals = 100_000
 )
@@ -53,7 +56,7 @@ type signal struct {
 }
 
 // follow applies a new list of devices, which was published at the given time. A renamed device keeps its last sign.
-func (s *signsOfLife) follow(base string, list []zigbeeDevice, at time.Time) {
+func (s *signsOfLife) follow(base string, list []listedDevice, at time.Time) {
 	before := s.devices
 	byAddress := map[string]*lastSign{}
 	for _, x := range before {
@@ -75,9 +78,6 @@ func (s *signsOfLife) follow(base string, list []zigbeeDevice, at time.Time) {
 		s.after = 0 // the history has not been searched for this topic
 	}
 }
-
-// heard returns the time of a device's last sign of life in Unix seconds, or 0.
-func (s *signsOfLife) heard(topic string) int64 { return unixOf(s.devices[topic].heard) }
 
 // rewind prepares s for signals that it may have noted before.
 func (s *signsOfLife) rewind() {
@@ -109,34 +109,36 @@ func (x *lastSign) hear(at time.Time) {
 	}
 }
 
-// hearZigbee brings the signs of life of a gateway's devices up to date.
-func (a *API) hearZigbee(ctx context.Context, b *broker.Broker, base string, s *signsOfLife) {
-	if h := a.recorded(); h != nil && a.history.Keeps(base+"device") && a.history.Keeps(base+gatewayState) {
-		s.readHistory(ctx, h, base)
+// update brings the signs of life of a gateway's devices up to date.
+func (s *signsOfLife) update(ctx context.Context, from ZigbeeSource, base string) {
+	if from.History != nil && from.Keeps(base+"device") && from.Keeps(base+ZigbeeStateTopic) {
+		s.readHistory(ctx, from.History, base)
 	} else {
-		s.readActivity(b, base)
+		s.readActivity(from.Broker, base)
 	}
 	// A retained message may be older than all that was read. Its place among the other messages is unknown, so it
 	// counts only if the gateway's state is not near.
-	state := retained(b, base+gatewayState)
+	state := from.retained(base + ZigbeeStateTopic)
 	for name, x := range s.devices {
-		m := retained(b, name)
+		m := from.retained(name)
 		if m != nil && !snapshot.IsImported(m) && !x.hasSent && (state == nil || m.Since.Sub(state.Since).Abs() > repeatWithin) {
 			x.hear(m.Since)
 		}
-		x.noteAvailability(retained(b, name+availability))
 	}
 }
 
-// noteAvailability takes the retained availability, which is nil during a rename. The gateway repeats that message too,
-// so a later "offline" counts only after a sign of life. Its time is rounded down to a second.
-func (x *lastSign) noteAvailability(m *broker.RetainedInfo) {
+// applyAvailability takes the retained availability, which is nil during a rename, and moves its time back to the first
+// "offline". The gateway repeats that message too, so a later "offline" counts only after a sign of life. Its time is
+// rounded down to a second.
+func (x *lastSign) applyAvailability(a *ZigbeeAvailability) {
 	switch {
-	case m == nil || snapshot.IsImported(m):
-	case saysOnline(m.Message().Payload):
+	case a == nil || a.IsImported:
+	case a.Online:
 		x.offline = time.Time{}
-	case x.offline.IsZero() || x.heard.Sub(x.offline) > time.Second || m.Since.Before(x.offline):
-		x.offline = m.Since
+	case x.offline.IsZero() || x.heard.Sub(x.offline) > time.Second || a.Since.Before(x.offline):
+		x.offline = a.Since
+	default:
+		a.Since = x.offline
 	}
 }
 
@@ -146,14 +148,14 @@ func (s *signsOfLife) readHistory(ctx context.Context, h *recorder.Store, base s
 	if s.after == 0 {
 		s.rewind()
 	}
-	of := recorder.Senders{Topics: map[string]bool{base + gatewayState: true}}
+	of := recorder.Senders{Topics: map[string]bool{base + ZigbeeStateTopic: true}}
 	for name := range s.devices {
 		of.Topics[name] = true
 	}
-	ctx, cancel := context.WithTimeout(ctx, shortRead)
+	ctx, cancel := context.WithTimeout(ctx, searchTime)
 	defer cancel()
 	now := time.Now()
-	period := recorder.Period{From: now.Add(-zigbeePast), After: s.after}
+	period := recorder.Period{From: now.Add(-searchedPast), After: s.after}
 	var signals []signal
 	inThisRow := map[string]bool{}                                   // the topics with a message since the last state that was read
 	_ = h.ReadBack(ctx, period, &of, func(m *recorder.Record) bool { // what it could not read stays unknown
@@ -161,7 +163,7 @@ func (s *signsOfLife) readHistory(ctx context.Context, h *recorder.Store, base s
 		switch {
 		case len(m.Payload) == 0: // it clears a retained message
 			return true
-		case m.Topic == base+gatewayState:
+		case m.Topic == base+ZigbeeStateTopic:
 			clear(inThisRow)
 		case inThisRow[m.Topic]:
 			delete(of.Topics, m.Topic)
@@ -169,7 +171,7 @@ func (s *signsOfLife) readHistory(ctx context.Context, h *recorder.Store, base s
 			inThisRow[m.Topic] = true
 		}
 		// A sign of life that lay in the future would hide the silence of a device until then.
-		signals = append(signals, signal{s.devices[m.Topic], notAfter(m.Time(), now)})
+		signals = append(signals, signal{s.devices[m.Topic], clock.Earlier(m.Time(), now)})
 		return len(of.Topics) > 1 && len(signals) < maxSignals
 	})
 	for _, x := range slices.Backward(signals) {
@@ -182,7 +184,9 @@ func (s *signsOfLife) readHistory(ctx context.Context, h *recorder.Store, base s
 func (s *signsOfLife) readActivity(b *broker.Broker, base string) {
 	s.rewind()
 	all := b.RecentActivity().Activities
-	isState := func(x broker.Activity) bool { return x.Kind == broker.MessagePublished && x.Topic == base+gatewayState }
+	isState := func(x broker.Activity) bool {
+		return x.Kind == broker.MessagePublished && x.Topic == base+ZigbeeStateTopic
+	}
 	var oldest time.Time
 	if i := slices.IndexFunc(all, isState); i >= 0 {
 		oldest = all[i].At

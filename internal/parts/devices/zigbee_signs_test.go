@@ -22,7 +22,7 @@ func TestARepeatIsNoSignOfLife(t *testing.T) {
 	} {
 		var s signsOfLife
 		name := "first"
-		s.follow("z/", []zigbeeDevice{{Name: name, Address: "0x1"}}, time.Time{})
+		s.follow("z/", []listedDevice{{Name: name, Address: "0x1"}}, time.Time{})
 		for _, event := range strings.Fields(events) {
 			var second int64
 			if _, err := fmt.Sscan(event[1:], &second); err != nil {
@@ -35,10 +35,10 @@ func TestARepeatIsNoSignOfLife(t *testing.T) {
 				s.note(signal{s.devices["z/"+name], at})
 			case 'r':
 				name = "second"
-				s.follow("z/", []zigbeeDevice{{Name: name, Address: "0x1"}}, at)
+				s.follow("z/", []listedDevice{{Name: name, Address: "0x1"}}, at)
 			}
 		}
-		if got := s.heard("z/" + name); got != want {
+		if got := max(s.devices["z/"+name].heard.Unix(), 0); got != want {
 			t.Errorf("%s: heard at %d, want %d", events, got, want)
 		}
 	}
