@@ -53,8 +53,11 @@ func (t *Table) shard(name string) (*shard, uint32) {
 	return &t.shards[h%uint64(len(t.shards))], uint32(h >> 32)
 }
 
-// User implements Directory.
+// User implements Directory. A nil Table has no users.
 func (t *Table) User(name string) *User {
+	if t == nil || name == "" {
+		return nil
+	}
 	s, hash := t.shard(name)
 	s.mu.RLock()
 	u := s.users[s.place(hash, name)]

@@ -131,7 +131,7 @@ func (a *API) activity(request context.Context, s *api.Server, in *activityIn) (
 		}
 		page.Incomplete, err = tooSlow(request, err)
 	} else if in.Show != "connections" {
-		for _, m := range a.live.follow(a.values, x) {
+		for _, m := range a.follow(x) {
 			others = append(others, x.sentEvent(&m))
 		}
 	}

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/access/identity"
-	"github.com/myelin-mqtt/myelin/internal/observe/current"
 	"github.com/myelin-mqtt/myelin/internal/parts/history"
 	"github.com/myelin-mqtt/myelin/internal/parts/monitor"
 	"github.com/myelin-mqtt/myelin/internal/parts/users"
@@ -25,18 +25,14 @@ type API struct {
 	table   *identity.Table
 	visits  *visits
 	reach   func() accounts.Reach
-	// mayPublish asks only the local access rules.
-	mayPublish func(who current.Sender, topic string) bool
 
 	presence bool // the broker publishes presence messages
 
 	started     time.Time
 	connectedAs sync.Map // the id of a watched device to its login
 
-	values   *feed // nil without a broker
-	networks ZigbeeNetworks
-	joined   joined
-	live     live
+	values *feed // nil without a broker
+	joined joined
 }
 
 // Extend adds the device operations to an HTTP server.
@@ -68,7 +64,19 @@ func (a *API) Extend(o *api.Options) {
 	}
 	o.Findings = a.findings
 	o.Routes = append(o.Routes, a.routeForNodes)
-	o.OnClose = append(o.OnClose, a.joined.forget, a.live.end)
+	o.OnClose = append(o.OnClose, a.close)
+}
+
+func (a *API) feedOptions(b *broker.Broker) FeedOptions {
+	filters := func(u *identity.User) []string { return a.users.Accounts.TopicsOf(u).Publish }
+	return FeedOptions{Broker: b, Users: a.table, PublishFilters: filters}
+}
+
+func (a *API) close() {
+	a.joined.forget()
+	if a.values != nil {
+		a.values.StopFollowing()
+	}
 }
 
 // isAdmin reports whether the caller may see the stored users, their rights and the stored probes.

@@ -3,7 +3,6 @@ package devices
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"maps"
 	"slices"
 	"strings"
@@ -23,9 +22,7 @@ import (
 
 // declarations takes the declarations that the feed hears, and keeps the table of values in step with them.
 type declarations struct {
-	api          *API
 	feed         *feed
-	log          *slog.Logger
 	index        atomic.Pointer[declared.Index]
 	edition      atomic.Uint64 // counts the indexes that the table has followed
 	beforeRefill atomic.Bool   // the feed has yet to read the history after a start
@@ -47,35 +44,42 @@ type declarations struct {
 	next     time.Time     // the earliest time for another index
 }
 
-// inboxLimit is how many bytes of declarations may wait while the history takes no messages.
-const inboxLimit = 4 << 20
+const (
+	// inboxLimit is how many bytes of declarations may wait while the history takes no messages.
+	inboxLimit    = 4 << 20
+	inboxOverhead = 256 // for each declaration
+	// shortReread limits how long a request waits for the messages of new declarations.
+	shortReread = time.Second / 2
+)
 
 var (
 	errNoSender    = errors.New("it is a will or comes from the API, so it has no sender to whom it could belong")
 	errInboxIsFull = errors.New("too many declarations wait to be read")
 )
 
-func newDeclarations(a *API, f *feed) *declarations {
-	d := &declarations{api: a, feed: f, log: slog.New(slog.DiscardHandler), arrived: make(chan struct{}, 1)}
+func newDeclarations(f *feed) *declarations {
+	d := &declarations{feed: f, arrived: make(chan struct{}, 1)}
 	d.applying = make(chan struct{}, 1)
 	d.unread = map[string]bool{}
 	d.index.Store(new(declared.Index))
 	d.registry = declared.New(declared.Options{
 		Bytes: tableBytes(budget.OfProgram()), Ignores: f.isZigbee, Evicted: d.reportEvicted,
-		MayPublish: func(who current.Sender, topic string) bool { return a.mayPublish != nil && a.mayPublish(who, topic) },
+		MayPublish: func(who current.Sender, topic string) bool {
+			return f.o.MayPublish != nil && f.o.MayPublish(who, topic)
+		},
 	})
 	return d
 }
 
 func (d *declarations) reportEvicted(owner current.Sender, count int) {
 	d.ignored.Add(uint64(count))
-	d.log.Warn("the memory for declarations is full, so their largest sender loses some", "client", api.Shorten(owner.Client),
+	d.feed.o.Log.Warn("the memory for declarations is full, so their largest sender loses some", "client", api.Shorten(owner.Client),
 		"user", api.Shorten(owner.User), "declarations", count, "hint", "raise limits.memory, or let the device declare less")
 }
 
 func (d *declarations) reportIgnored(m *current.Message, why error) {
 	d.ignored.Add(1)
-	d.log.Warn("a declaration is ignored", "client", api.Shorten(m.Client), "topic", api.Shorten(m.Topic), "why", why)
+	d.feed.o.Log.Warn("a declaration is ignored", "client", api.Shorten(m.Client), "topic", api.Shorten(m.Topic), "why", why)
 }
 
 func (d *declarations) signal() {
@@ -92,10 +96,10 @@ func (d *declarations) senderOf(client string, then *logins) (from current.Sende
 	}
 	user, isKnown := then.userOf(client)
 	if !isKnown {
-		user = hidden.Get(d.feed.broker).UserOf(client)
+		user = hidden.Get(d.feed.o.Broker).UserOf(client)
 	}
 	from = current.Sender{Client: client, User: user}
-	if u := storedUser(d.api.table, from.User); u != nil {
+	if u := d.feed.o.Users.User(from.User); u != nil {
 		from.UserID = u.ID
 	}
 	return from
@@ -128,8 +132,8 @@ func (d *declarations) put(m *current.Message, then *logins) error {
 // isAdministrator reports whether a message has come from `ctl pub`. Any client can imitate its identifier, but then
 // needs a user or an access rule for the topic.
 func (d *declarations) isAdministrator(from current.Sender, topic string) bool {
-	isOwn := from.User == "" && hidden.Get(d.feed.broker).IsOwnClient(from.Client)
-	return isOwn && d.api.mayPublish != nil && !d.api.mayPublish(from, topic)
+	isOwn := from.User == "" && hidden.Get(d.feed.o.Broker).IsOwnClient(from.Client)
+	return isOwn && d.feed.o.MayPublish != nil && !d.feed.o.MayPublish(from, topic)
 }
 
 // hear is like put, but reports an error itself.
@@ -143,7 +147,7 @@ func (d *declarations) hear(m current.Message, then *logins) {
 func (d *declarations) offer(m current.Message) {
 	d.inboxMu.Lock()
 	defer d.inboxMu.Unlock()
-	size := maxText + len(m.Topic) + len(m.Payload)
+	size := inboxOverhead + len(m.Topic) + len(m.Payload)
 	if d.inboxBytes+size > inboxLimit {
 		d.reportIgnored(&m, errInboxIsFull)
 		return
@@ -241,7 +245,7 @@ func (d *declarations) follow(x *declared.Index) {
 		topics[e.Topic] = true
 	}
 	maps.DeleteFunc(topics, func(name string, _ bool) bool { return topic.HasWildcard(name) })
-	if isDone := d.reread(context.Background(), topics, shortRead/4); !isDone {
+	if isDone := d.reread(context.Background(), topics, shortReread); !isDone {
 		d.mu.Lock()
 		maps.Copy(d.unread, topics)
 		d.mu.Unlock()
@@ -270,8 +274,7 @@ func (d *declarations) reread(ctx context.Context, topics map[string]bool, limit
 	if f.hasHistory() && len(topics) > 0 {
 		ctx, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
-		of := newSenders()
-		of.Topics = topics
+		of := &recorder.Senders{Topics: topics}
 		err := f.history.ReadBack(ctx, recorder.Period{}, of, func(r *recorder.Record) bool {
 			if f.keeps(r.Topic) {
 				f.Reread(messageOf(r))
@@ -291,14 +294,29 @@ func (d *declarations) reread(ctx context.Context, topics map[string]bool, limit
 	return true
 }
 
-// isRemoved reports whether a sender was a stored user that does not exist any more.
-func (a *API) isRemoved(s current.Sender) bool {
-	return s.UserID != 0 && a.table != nil && a.table.User(s.User) == nil
+// FeedDiscovery is a snapshot of the declarations and their values.
+type FeedDiscovery struct {
+	Index     *declared.Index
+	Values    declared.Values // copies
+	LostUntil int64           // 0, or the time in Unix milliseconds before which values are unknown
+	IsLoading bool            // the values from before the start may still be missing
 }
 
-func everyField(string) bool { return true }
-
-// wasUserRemoved reports whether a stored user with this name has existed, and does not exist now.
-func (a *API) wasUserRemoved(name string) bool {
-	return a.table != nil && a.table.User(name) == nil && a.table.Removal(name) != nil
+// Discovery brings the declarations up to date, and removes those of removed users.
+func (f *feed) Discovery() FeedDiscovery {
+	f.readRetained()
+	if slices.ContainsFunc(f.index().Devices, func(d *declared.Device) bool { return f.IsRemoved(d.From) }) {
+		f.declarations.remove(func(d *declared.Declaration) bool { return f.IsRemoved(d.From) })
+	}
+	x := FeedDiscovery{IsLoading: !f.filled.Load()}
+	x.Values = f.DeclaredValues()
+	x.LostUntil = f.lostUntil.Load()
+	x.Index = f.index()
+	return x
 }
+
+// DeclaredValues returns copies of all declared values.
+func (f *feed) DeclaredValues() declared.Values { return f.Declared(func(string) bool { return true }) }
+
+// IgnoredDeclarations counts the declarations that were invalid or had no room.
+func (f *feed) IgnoredDeclarations() uint64 { return f.declarations.ignored.Load() }

@@ -54,7 +54,7 @@ func (d *declarations) replay(ctx context.Context, from int64) {
 	defer cancel()
 	d.recoverForgotten(time.Now().Add(-forgottenAfter))
 	if err := d.readHistory(ctx, from); err != nil && ctx.Err() != context.Canceled {
-		d.log.Warn("cannot read all declarations in the history; devices appear when they declare themselves again", "err", err)
+		d.feed.o.Log.Warn("cannot read all declarations in the history; devices appear when they declare themselves again", "err", err)
 	}
 	d.apply()
 	d.beforeRefill.Store(false)
@@ -97,7 +97,7 @@ func (d *declarations) readHistory(ctx context.Context, from int64) error {
 
 // hearRecorded takes a declaration from the history. It reports an error unless this process has done so before.
 func (d *declarations) hearRecorded(m current.Message, then *logins) {
-	if user, _ := then.userOf(m.Client); d.api.wasUserRemoved(user) {
+	if user, _ := then.userOf(m.Client); d.feed.wasUserRemoved(user) {
 		d.skipUntil(m.Millis) // the removal of a user removes its declarations
 		return
 	}

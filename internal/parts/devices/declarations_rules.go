@@ -1,24 +1,24 @@
 package devices
 
 import (
-	"context"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/reading"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
-	"github.com/myelin-mqtt/myelin/internal/monitor"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
 	"github.com/myelin-mqtt/myelin/internal/observe/declared"
-	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
 // ruleDeclarations implements probe.Declarations. A rule does not know who has sent a message, so the last sender on
 // the topic stands in.
-type ruleDeclarations struct{ *API }
+type ruleDeclarations struct{ values *feed }
+
+// DeclarationsForRules returns the declarations as rules need them.
+func (f *feed) DeclarationsForRules() probe.Declarations { return ruleDeclarations{f} }
 
 func (a ruleDeclarations) Read(topic string, payload []byte, wants func(field string) bool) []reading.Reading {
 	f := a.values
@@ -120,16 +120,21 @@ func (f *feed) presentReading(v *current.Value) reading.Reading {
 	return r
 }
 
-// complete adds to a probe what lets it follow a rename of its device, and the name of its declared value.
-func (a *API) complete(ctx context.Context, s *api.Server, p *monitor.StoredProbe) (err error) {
-	for _, field := range p.Field {
-		if e := a.values.index().Entity(field); e != nil {
-			p.Title = e.Name
+// forRule returns the current values on the topics that a rule covers. ready is false while the table is refilled.
+func (f *feed) forRule(covers func(*reading.Reading) bool) (all []probe.Known, ready bool) {
+	if !f.filled.Load() {
+		return nil, false
+	}
+	f.readRetained()
+	for _, v := range f.Matching(func(v *current.Value) bool { return v.Source != current.Retained && covers(&v.Reading) }) {
+		switch {
+		case v.Source == current.Imported:
+			if f.isStillImported(v.Topic) {
+				all = append(all, probe.Known{Reading: v.Reading, At: v.At, Imported: true})
+			}
+		case !f.isOrphan(&v):
+			all = append(all, probe.Known{Reading: f.presentReading(&v), At: v.At, MayBeOld: v.Source == current.Glimpsed})
 		}
 	}
-	if p.WatchesDeclared() { // earlier releases would never miss the device, and refuse a watch with a field
-		p.Field = []string{probe.AnyField}
-	}
-	p.Address, err = a.lastingAddress(ctx, s, p)
-	return err
+	return all, true
 }

@@ -14,7 +14,7 @@ import (
 )
 
 func TestAFullInboxCountsWhatItRefuses(t *testing.T) {
-	d := newDeclarations(nil, nil)
+	d := FeedNew(FeedOptions{}).declarations
 	for range 6 {
 		d.offer(current.Message{Payload: make([]byte, inboxLimit/4-maxText)})
 	}

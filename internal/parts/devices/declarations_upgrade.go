@@ -28,7 +28,7 @@ func (d *declarations) recoverForgotten(before time.Time) {
 	for _, x := range d.registry.All() {
 		known[x.Topic] = true
 	}
-	_ = d.feed.broker.Retained(declared.Prefix+"#", "", func(x broker.RetainedInfo) bool { // the filter is valid
+	_ = d.feed.o.Broker.Retained(declared.Prefix+"#", "", func(x broker.RetainedInfo) bool { // the filter is valid
 		if !known[x.Topic] && declared.IsTopic(x.Topic) && d.feed.keeps(x.Topic) && x.Since.Before(before) {
 			m := current.Message{Topic: x.Topic, Payload: x.Message().Payload, Millis: x.Since.UnixMilli(), Source: current.Retained}
 			_ = d.registry.Put(&m, current.Sender{}) // an invalid one was reported when it came
@@ -44,5 +44,5 @@ func (d *declarations) recoverForgotten(before time.Time) {
 
 // namesRemovedUser reports whether a level of an entity's topic is the name of a removed user.
 func (d *declarations) namesRemovedUser(e *declared.Entity) bool {
-	return slices.ContainsFunc(strings.Split(e.Topic, "/"), d.api.wasUserRemoved)
+	return slices.ContainsFunc(strings.Split(e.Topic, "/"), d.feed.wasUserRemoved)
 }

@@ -392,11 +392,8 @@ func TestAWatchPausesWhileValuesThatExpireAreLoaded(t *testing.T) {
 			"device": {"identifiers": ["hall"], "name": "hall"}}`)
 		h.send("zwave", "zwave/hall", "OFF")
 		h.pass(2)
-		h.roster() // reads the retained messages
 		for _, isLoaded := range []bool{false, true} {
-			h.api.values.filled.Store(isLoaded)
-			h.pass(1)
-			r := h.roster()
+			r := h.rosterWith(func(x *FeedDiscovery) { x.IsLoading = !isLoaded })
 			for id, expires := range map[string]bool{"declared:hub/hall": true, "declared:hub/attic": false} {
 				got := h.api.sightingOf(r, &r.all[r.watchedAs(id)], time.Hour).Paused
 				if want := expires && !isLoaded; got != want {

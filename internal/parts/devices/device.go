@@ -152,7 +152,7 @@ func (a *API) update(b *broker.Broker, r *roster, e *entry) *entry {
 func (a *API) isNew(b *broker.Broker, r *roster, text string) bool {
 	_, name, _ := strings.Cut(text, ":")
 	for _, name := range []string{name, text} {
-		if _, known := r.users[name]; !known && storedUser(a.table, name) != nil {
+		if _, known := r.users[name]; !known && a.table.User(name) != nil {
 			return true
 		}
 		if b == nil {

@@ -201,7 +201,7 @@ func (a *API) relatedRetained(topics []string) (related []string) {
 		}
 	}
 	for filter := range filters {
-		_ = a.values.broker.Retained(filter, "", func(x broker.RetainedInfo) bool { // the filter is valid
+		_ = a.values.Broker().Retained(filter, "", func(x broker.RetainedInfo) bool { // the filter is valid
 			if reading.FilterOf(x.Topic) == filter {
 				related = append(related, x.Topic)
 			}

@@ -14,19 +14,16 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/access/identity"
 	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/base/budget"
-	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/base/hidden"
-	"github.com/myelin-mqtt/myelin/internal/base/reading"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
-	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
 	"github.com/myelin-mqtt/myelin/internal/observe/declared"
 	"github.com/myelin-mqtt/myelin/internal/parts/history"
 	"github.com/myelin-mqtt/myelin/packet"
-	"github.com/myelin-mqtt/myelin/topic"
 )
 
 // feed fills the table of current values. It takes the messages that the history gets or has no room for, and after a
@@ -36,7 +33,9 @@ type feed struct {
 	*current.Table
 	declarations *declarations
 	logins       logins
-	broker       *broker.Broker
+	live         live
+	networks     ZigbeeNetworks
+	o            FeedOptions
 	history      *recorder.Store                  // nil without a data directory
 	queue        string                           // the session of the history
 	kept         atomic.Pointer[history.Settings] // see settings
@@ -66,45 +65,34 @@ func tableBytes(m budget.Memory) int {
 	return int(min(m/16, 1<<30))
 }
 
-// newFeed returns a feed that takes only retained messages, until start is called.
-func (a *API) newFeed(b *broker.Broker) *feed {
-	f := &feed{broker: b, reconfigured: make(chan struct{}, 1)}
+// FeedOptions configure a feed. Only Broker is required.
+type FeedOptions struct {
+	Broker *broker.Broker
+	Log    *slog.Logger
+	Users  *identity.Table
+	// PublishFilters returns the topic filters to which a user of that table may publish.
+	PublishFilters func(*identity.User) []string
+	// MayPublish asks only the local access rules. Nil denies everything.
+	MayPublish func(who current.Sender, topic string) bool
+}
+
+// FeedNew returns a feed that takes only retained messages, until Start is called.
+func FeedNew(o FeedOptions) *feed {
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
+	f := &feed{o: o, reconfigured: make(chan struct{}, 1)}
 	f.kept.Store(new(history.Settings))
-	f.Table = current.New(current.Options{
-		Bytes: tableBytes(budget.OfProgram()), SenderOf: func(m *current.Message) current.Sender { return a.senderOf(b, m) },
-		CatchUp: f.catchUp,
-	})
-	f.declarations = newDeclarations(a, f)
+	f.Table = current.New(current.Options{Bytes: tableBytes(budget.OfProgram()), SenderOf: f.senderOf, CatchUp: f.catchUp})
+	f.declarations = newDeclarations(f)
+	f.live.values = f
 	f.filled.Store(true)
 	return f
 }
 
-// senderOf identifies the publisher of a message. Myelin's own clients send for no device.
-func (a *API) senderOf(b *broker.Broker, m *current.Message) (from current.Sender) {
-	switch {
-	case m.Client == "" && m.Source != current.Recorded: // only the history always knows the client
-		from.User = a.userNamedIn(m.Topic)
-	case m.Client != "" && !hidden.Get(b).IsOwnClient(m.Client):
-		from = current.Sender{Client: m.Client, User: hidden.Get(b).UserOf(m.Client)}
-	}
-	if u := storedUser(a.table, from.User); u != nil {
-		from.UserID = u.ID
-	}
-	return from
-}
+// Broker returns the broker whose messages the feed takes.
+func (f *feed) Broker() *broker.Broker { return f.o.Broker }
 
-// userNamedIn returns the stored user who may publish to a topic because the topic has the user's name, or "".
-func (a *API) userNamedIn(name string) string {
-	for level := range topic.Levels(name) {
-		isOwn := func(filter string) bool {
-			return topic.Match(filter, name) && slices.Contains(strings.Split(filter, "/"), level)
-		}
-		if u := storedUser(a.table, level); u != nil && slices.ContainsFunc(a.users.Accounts.TopicsOf(u).Publish, isOwn) {
-			return u.Name
-		}
-	}
-	return ""
-}
+// KeepsFor returns how long the history keeps a message.
+func (f *feed) KeepsFor() time.Duration { return f.settings().Keep }
 
 // settings returns those of the history.
 func (f *feed) settings() *history.Settings { return f.kept.Load() }
@@ -120,10 +108,16 @@ func (f *feed) hearsAny(topics []string) bool {
 	return slices.ContainsFunc(topics, isHeard) || (topics == nil && f.hasHistory())
 }
 
+// index returns the current declarations.
 func (f *feed) index() *declared.Index { return f.declarations.index.Load() }
 
-// start begins to follow the history, and to store values, alarms and declarations in the data directory.
-func (f *feed) start(dir string, log *slog.Logger) (stop func()) {
+// Start begins to follow a history, and to store values, alarms and declarations in a data directory. queue is the
+// session of that history.
+func (f *feed) Start(h *recorder.Store, queue string, c history.Settings, dir string) (stop func()) {
+	f.history = h
+	f.queue = queue
+	f.kept.Store(&c)
+	log := f.o.Log
 	file := &alarmFile{lineFile[current.Memo]{name: filepath.Join(dir, "alarms.jsonl"), holds: "alarms", log: log}}
 	declarations := &lineFile[declarationLine]{name: filepath.Join(dir, "declarations.jsonl"), holds: "declarations", log: log}
 	f.file = newValueFile(dir, log)
@@ -141,7 +135,7 @@ func (f *feed) start(dir string, log *slog.Logger) (stop func()) {
 	f.recall(file.memos())
 	f.history.Listen(recorder.Listener{Hear: f.hear, TakingChanged: f.adjustBypass})
 	f.adjustBypass()
-	stopWatching := hidden.Get(f.broker).WatchHistoryLosses(f.hearLost)
+	stopWatching := hidden.Get(f.o.Broker).WatchHistoryLosses(f.hearLost)
 	stopWorking := background.Start(context.Background(), func(ctx context.Context) {
 		var all sync.WaitGroup
 		all.Go(func() { f.Run(ctx) })
@@ -162,6 +156,7 @@ func (f *feed) recall(all []current.Memo) {
 	f.Recall(slices.DeleteFunc(all, func(m current.Memo) bool { return !keeps(m.Topic) }))
 }
 
+// messageOf converts a message of the history.
 func messageOf(r *recorder.Record) current.Message {
 	return current.Message{Topic: r.Topic, Client: r.Client, Payload: r.Payload, Millis: r.Millis}
 }
@@ -203,7 +198,7 @@ func (f *feed) adjustBypass() {
 	defer f.bypassMu.Unlock()
 	switch isStuck := f.hasHistory() && !f.history.IsTaking(); {
 	case isStuck && f.stopBypass == nil:
-		f.stopBypass = f.broker.Observe(func(o broker.Observation) {
+		f.stopBypass = f.o.Broker.Observe(func(o broker.Observation) {
 			if o.Kind == broker.Published {
 				f.offer(o.Message, store.Stamp{Millis: time.Now().UnixMilli(), Publisher: o.ClientID})
 			}
@@ -233,80 +228,6 @@ func (f *feed) offer(p *packet.Publish, stamp store.Stamp) {
 	}
 }
 
-// maintain refills the table, and then saves it from time to time, until ctx ends. It refills the table again after a
-// reload, and when a node has copied older messages from another one. The declarations up to declaredUntil are known.
-func (f *feed) maintain(ctx context.Context, declaredUntil int64) {
-	defer f.saveValues()
-	if f.repeating.Load() {
-		f.awaitRepeats(ctx)
-		f.repeating.Store(false)
-		f.declarations.replay(ctx, declaredUntil)
-		f.loadValues(ctx)
-		f.refill(ctx)
-	}
-	f.filled.Store(true)
-	begin := cmp.Or(f.history.Begin(), time.Now())
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-f.reconfigured:
-			f.removeUnkept()
-			f.saveValues()
-			begin = time.Now().Add(time.Minute) // nothing counts as read
-		case <-time.After(time.Minute):
-		}
-		if !f.hasHistory() {
-			f.file.discard()
-			continue
-		}
-		f.loadValues(ctx)
-		if first := f.history.Begin(); !first.IsZero() && first.Before(begin.Add(-time.Second)) {
-			begin = first
-			f.declarations.replay(ctx, 0)
-			f.refill(ctx)
-		}
-		f.saveValuesIfDue()
-	}
-}
-
-// refillTime limits the reading of a large history after a start.
-const refillTime = 20 * time.Second
-
-// awaitRepeats waits until the history has taken the messages that waited in its queue at the start, or has made no
-// progress for some seconds.
-func (f *feed) awaitRepeats(ctx context.Context) {
-	const step, longestPause = 100 * time.Millisecond, 5 * time.Second
-	quiet := time.Duration(0)
-	wasEmpty := false
-	for before := int64(0); quiet < longestPause && clock.Sleep(ctx, step) == nil; quiet += step {
-		session, _ := f.broker.Session(f.queue)
-		if now := f.repeated.Load(); now != before {
-			before = now
-			quiet = 0
-		} else if wasEmpty {
-			return
-		}
-		wasEmpty = f.history.IsTaking() && session.Queued == 0
-	}
-}
-
-// refill reads the history, the newest message first, for a limited time.
-func (f *feed) refill(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, refillTime)
-	defer cancel()
-	table := f.Refill(f.settings().Keeps)
-	if !f.file.saved.IsZero() {
-		table.SavedAt = f.file.saved.UnixMilli()
-	}
-	hasRoom := true
-	err := f.history.ReadBack(ctx, recorder.Period{}, recorder.AllSenders(), func(r *recorder.Record) bool {
-		hasRoom = table.Add(messageOf(r))
-		return hasRoom && ctx.Err() == nil
-	})
-	f.partial.Store(err != nil || ctx.Err() != nil || !hasRoom)
-}
-
 // find returns the values of some devices. After a partial refill, a device may have sent more than the table knows.
 func (f *feed) find(wanted ...current.Selection) []current.Found {
 	all := f.Find(wanted...)
@@ -328,7 +249,7 @@ func (f *feed) doubt() string {
 	case f.hasHistory() && !f.history.IsTaking():
 		return "the history takes no messages, so a value that waits in its queue may be missing"
 	}
-	return f.Doubt()
+	return f.Table.Doubt()
 }
 
 // removeUnkept removes the values that the history has stopped following, because no newer message could replace them.
@@ -350,23 +271,4 @@ func (f *feed) reloaded(c history.Settings) {
 	case f.reconfigured <- struct{}{}:
 	default:
 	}
-}
-
-// forRule returns the current values on the topics that a rule covers. ready is false while the table is refilled.
-func (f *feed) forRule(covers func(*reading.Reading) bool) (all []probe.Known, ready bool) {
-	if !f.filled.Load() {
-		return nil, false
-	}
-	f.readRetained()
-	for _, v := range f.Matching(func(v *current.Value) bool { return v.Source != current.Retained && covers(&v.Reading) }) {
-		switch {
-		case v.Source == current.Imported:
-			if f.isStillImported(v.Topic) {
-				all = append(all, probe.Known{Reading: v.Reading, At: v.At, Imported: true})
-			}
-		case !f.isOrphan(&v):
-			all = append(all, probe.Known{Reading: f.presentReading(&v), At: v.At, MayBeOld: v.Source == current.Glimpsed})
-		}
-	}
-	return all, true
 }

@@ -3,7 +3,6 @@ package devices
 import (
 	"cmp"
 	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,7 +11,6 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
-	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
 	"github.com/myelin-mqtt/myelin/internal/observe/declared"
@@ -24,6 +22,7 @@ import (
 type savingFeed struct {
 	*feed
 	t      *testing.T
+	broker *broker.Broker
 	dir    string
 	except []string
 	free   int64
@@ -35,7 +34,7 @@ const doorDeclaration = `homeassistant/binary_sensor/door/config {"name":"Door",
 func withSavingFeed(t *testing.T, test func(*savingFeed)) {
 	inprocess.Bubble(t, func(t *testing.T) {
 		n, _ := inprocess.Piped(t, broker.Options{SysInterval: -1})
-		s := &savingFeed{feed: &feed{broker: n.Broker}, t: t, dir: t.TempDir(), free: 1 << 40, stop: func() {}}
+		s := &savingFeed{broker: n.Broker, t: t, dir: t.TempDir(), free: 1 << 40, stop: func() {}}
 		s.restart(func() {})
 		defer func() { s.stop() }()
 		test(s)
@@ -52,11 +51,10 @@ func (s *savingFeed) check(err error) {
 func (s *savingFeed) restart(meanwhile func()) {
 	s.stop()
 	meanwhile()
-	s.feed = new(API).newFeed(s.broker)
+	s.feed = FeedNew(FeedOptions{Broker: s.broker})
 	free := s.free
-	s.history = recorder.New(recorder.Options{Dir: filepath.Join(s.dir, "history"), Disk: func() (int64, int64) { return free, 1 << 40 }})
-	s.kept.Store(&history.Settings{Topics: []string{"#"}, Except: s.except, Keep: time.Minute})
-	s.stop = s.start(s.dir, slog.New(slog.DiscardHandler))
+	h := recorder.New(recorder.Options{Dir: filepath.Join(s.dir, "history"), Disk: func() (int64, int64) { return free, 1 << 40 }})
+	s.stop = s.Start(h, "", history.Settings{Topics: []string{"#"}, Except: s.except, Keep: time.Minute}, s.dir)
 	time.Sleep(2 * time.Minute)
 }
 
@@ -211,7 +209,7 @@ func TestARepeatIsNoSignOfLifeAfterARestart(t *testing.T) {
 			s.check(s.broker.Publish(s.t.Context(), broker.Message{Topic: ZigbeeDefaultBase + name, Payload: []byte("{}"), Retain: true}))
 			time.Sleep(time.Second)
 			s.restart(func() {})
-			heard := s.declarations.api.networks.Save(ZigbeeSource{Broker: s.broker}, s.keeps)[0].Devices[0].Heard
+			heard := s.networks.Save(ZigbeeSource{Broker: s.broker, Keeps: s.keeps})[0].Devices[0].Heard
 			first = cmp.Or(first, heard)
 			if heard.IsZero() || !heard.Equal(first) {
 				s.t.Errorf("%s: got the sign of life %v, want %v", name, heard, first)
@@ -248,19 +246,14 @@ func TestWasAbandoned(t *testing.T) {
 	}
 }
 
-func TestADeviceWhoseValuesWereLostStaysListed(t *testing.T) {
+func TestTheLossOfTheFileOfValuesIsRemembered(t *testing.T) {
 	withSavingFeed(t, func(s *savingFeed) {
 		s.send(doorDeclaration, "rf 100")
 		time.Sleep(time.Minute)
 		s.restart(func() { s.check(os.Remove(s.file.name)) })
 		s.restart(func() {})
-		a := s.declarations.api
-		a.values = s.feed
-		a.mayPublish = func(current.Sender, string) bool { return true }
-		r := &roster{others: map[string]int32{}}
-		a.addDeclared(r)
-		if len(r.all) != 1 || r.all[0].reported.state != judge.Unknown {
-			s.t.Errorf("got %+v, want one device whose state is unknown", r.all)
+		if x := s.Discovery(); len(x.Values) != 0 || !x.Index.Devices[0].IsOlderThan(x.LostUntil) {
+			s.t.Errorf("got %+v, want no values, and a device from before their loss", x)
 		}
 	})
 }

@@ -13,6 +13,13 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/observe/declared"
 )
 
+// From manyRetained messages on, the pause after a scan is scanPauseFactor times its duration, up to maxScanPause.
+const (
+	manyRetained    = 2000
+	scanPauseFactor = 50
+	maxScanPause    = 30 * time.Second
+)
+
 // retainedScan is the state of feed.readRetained.
 type retainedScan struct {
 	mu   sync.Mutex // held during a scan
@@ -29,7 +36,7 @@ func (s *retainedScan) restart() {
 }
 
 // readRetained brings the table up to date with the retained messages. Requests call it, so a broker without a history
-// pays nothing for a message. Many retained messages are scanned as seldom as a large roster is built.
+// pays nothing for a message.
 func (f *feed) readRetained() {
 	s := &f.retained
 	s.mu.Lock()
@@ -43,7 +50,7 @@ func (f *feed) readRetained() {
 	senders := sync.OnceValue(f.retainedSenders)
 	from := clock.Earlier(s.last, began.Round(0)).Add(-2 * time.Second) // their times are rounded down
 	count := 0
-	_ = f.broker.Retained("#", "", func(x broker.RetainedInfo) bool { // the filter is valid
+	_ = f.o.Broker.Retained("#", "", func(x broker.RetainedInfo) bool { // the filter is valid
 		count++
 		isDeclaration := declared.IsTopic(x.Topic)
 		if x.Since.Before(from) || !(isDeclaration || current.HasValues(x.Topic, x.Size)) {
@@ -64,8 +71,8 @@ func (f *feed) readRetained() {
 	f.Remove(func(v *current.Value) bool { return v.Source.IsRetained() && f.retainedAt(v.Topic) == nil })
 	f.declarations.remove(func(d *declared.Declaration) bool { return !f.keeps(d.Topic) && f.retainedAt(d.Topic) == nil })
 	s.last = began
-	if count >= smallRoster {
-		s.next = time.Now().Add(min(rosterReuseFactor*time.Since(began), lifeOfRoster))
+	if count >= manyRetained {
+		s.next = time.Now().Add(min(scanPauseFactor*time.Since(began), maxScanPause))
 	}
 }
 
@@ -87,10 +94,15 @@ func (f *feed) retainedSenders() map[string]string {
 	return f.recentSenders(func(x *broker.Activity) bool { return x.Retain })
 }
 
+// UnrecordedSenders returns the clients that have recently published on topics that no history keeps, by topic.
+func (f *feed) UnrecordedSenders() map[string]string {
+	return f.recentSenders(func(x *broker.Activity) bool { return !f.keeps(x.Topic) })
+}
+
 // recentSenders returns the last publishers of the recent messages that pass a test, by topic.
 func (f *feed) recentSenders(test func(*broker.Activity) bool) map[string]string {
 	all := map[string]string{}
-	for _, x := range f.broker.RecentActivity().Activities { // the oldest first
+	for _, x := range f.o.Broker.RecentActivity().Activities { // the oldest first
 		if x.Kind == broker.MessagePublished && x.ClientID != "" && test(&x) {
 			all[x.Topic] = x.ClientID
 		}
@@ -99,8 +111,5 @@ func (f *feed) recentSenders(test func(*broker.Activity) bool) map[string]string
 }
 
 func (f *feed) retainedAt(topic string) *broker.RetainedInfo {
-	return f.broker.RetainedLevel(topic).Message
+	return f.o.Broker.RetainedLevel(topic).Message
 }
-
-// isZigbee reports whether a topic belongs to a gateway whose own list describes its devices.
-func (f *feed) isZigbee(topic string) bool { return ZigbeeOwnsTopic(f.broker, topic) }

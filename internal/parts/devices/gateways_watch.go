@@ -65,7 +65,7 @@ func (a *API) lacksWatch(r *roster, e *entry, stored map[string]monitor.StoredPr
 // on gateways have an address.
 func (a *API) isRetiredGateway(id string) bool {
 	name, isUser := strings.CutPrefix(id, "user:")
-	u := storedUser(a.table, name)
+	u := a.table.User(name)
 	if !isUser || (u != nil && !u.Disabled) {
 		return false
 	}

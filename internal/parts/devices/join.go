@@ -261,10 +261,8 @@ func (j *joined) forget() {
 // cached for longer, up to lifeOfRoster. A negative age always forces a rebuild.
 func (a *API) roster(ctx context.Context, s *api.Server, age time.Duration) (*roster, error) {
 	if a.visits != nil {
-		select {
-		case <-a.visits.loaded:
-		case <-ctx.Done():
-			return nil, ctx.Err()
+		if err := a.visits.AwaitLoad(ctx); err != nil {
+			return nil, err
 		}
 	}
 	j := &a.joined
@@ -313,11 +311,13 @@ func (a *API) join(ctx context.Context, s *api.Server, reports []nodeReport, per
 		r.recent = sync.OnceValue(func() lastMessages { return lastMessagesOf(s.Broker()) })
 		gateways := a.addClients(r, s)
 		a.addReports(r, s, reports, period)
-		a.addZigbee(ctx, r, s.Broker(), gateways)
+		a.addZigbee(ctx, r, gateways)
 	}
 	var values declared.Values
 	if a.values != nil {
-		values = a.addDeclared(r)
+		discovery := a.values.Discovery()
+		values = discovery.Values
+		a.addDeclared(r, discovery)
 	}
 	a.addProbes(ctx, r, s.Broker())
 	if a.values != nil {
@@ -330,7 +330,7 @@ func (a *API) join(ctx context.Context, s *api.Server, reports []nodeReport, per
 	r.markDeadDetectors(a.started)
 	r.applyVerdicts()
 	if a.values != nil {
-		r.setTiers(a.values.settings().Keep, a.storedRules())
+		r.setTiers(a.values.KeepsFor(), a.storedRules())
 	}
 	r.listFindings()
 	r.clients = nil

@@ -41,7 +41,7 @@ func (r *roster) replacesAlarm(v *current.Value, values declared.Values) bool {
 
 // forgetAlarm ends an alarm because a rule on this broker has forgotten its device.
 func (a *API) forgetAlarm(target, topic, field string) {
-	isLocal := monitorpart.PointsTo(a.values.broker, a.reach)
+	isLocal := monitorpart.PointsTo(a.values.Broker(), a.reach)
 	for _, v := range a.values.Alarms() {
 		if v.Topic == topic && v.Field == field && isLocal(target) {
 			a.values.Mute(&v)
@@ -60,7 +60,7 @@ func (a *API) isForgotten(r *roster, v *current.Value) bool {
 			return true
 		}
 	}
-	return a.isRemoved(v.Sender)
+	return a.values.IsRemoved(v.Sender)
 }
 
 // zigbeeAt returns the index of the Zigbee device that has a topic, or -1. zigbee2mqtt can also send each value on a

@@ -103,7 +103,7 @@ func (j *clientJoin) addSession(c *snapshot.Client, last *visit) {
 		e.sleeps = last.isWakeUp()
 	}
 	e.setStatus(clientStatus(evidence))
-	i := j.addClient(e, storedUser(j.table, e.User))
+	i := j.addClient(e, j.table.User(e.User))
 	if !c.Connected && last == nil && j.all[i].user != nil && len(j.unvisited) < maxUnvisited {
 		j.unvisited = append(j.unvisited, i)
 	}
@@ -111,7 +111,7 @@ func (j *clientJoin) addSession(c *snapshot.Client, last *visit) {
 
 // addVisit adds a client that has no session.
 func (j *clientJoin) addVisit(v *visit) {
-	u := storedUser(j.table, v.User)
+	u := j.table.User(v.User)
 	switch {
 	case v.Ended == 0, v.UserID != 0 && (u == nil || u.ID != v.UserID):
 		return

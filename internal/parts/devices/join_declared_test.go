@@ -5,8 +5,10 @@ import (
 	"net"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
+	"github.com/myelin-mqtt/myelin/internal/observe/current"
 )
 
 // declareValue declares a value of a device on the topic radio/DEVICE/VALUE. Its availability is radio/status.
@@ -59,5 +61,35 @@ func TestExpiredValuesOutweighAvailability(t *testing.T) {
 		h.publish(c, "radio/fridge/battery", "89", true)
 		h.pass(1)
 		h.expectState("declared:radio/fridge", judge.Online)
+	})
+}
+
+// rosterWith builds a roster of clients and declared devices from a changed snapshot of the declarations.
+func (h *ruledHome) rosterWith(change func(*FeedDiscovery)) *roster {
+	r := &roster{at: time.Now(), others: map[string]int32{}}
+	h.api.addClients(r, h.server)
+	discovery := h.api.values.Discovery()
+	change(&discovery)
+	h.api.addDeclared(r, discovery)
+	return r
+}
+
+func TestADeviceWhoseValuesWereLostStaysListed(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		h := startRuledHome(t)
+		h.api.values = FeedNew(FeedOptions{Broker: h.server.Broker(), MayPublish: func(current.Sender, string) bool { return true }})
+		c := h.connect("radio", "radio/status")
+		h.clients["radio"] = c
+		for _, device := range []string{"fridge", "hall"} {
+			h.declareValue(c, "sensor", device, "battery", "")
+		}
+		h.pass(1)
+		for lostUntil, isListed := range map[int64]bool{0: false, time.Now().UnixMilli(): true} {
+			r := h.rosterWith(func(x *FeedDiscovery) { x.LostUntil = lostUntil })
+			if got := r.watchedAs("declared:radio/hall") >= 0; got != isListed {
+				t.Errorf("values lost until %d: got listed %v, want %v", lostUntil, got, isListed)
+			}
+		}
 	})
 }

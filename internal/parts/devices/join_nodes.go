@@ -66,7 +66,7 @@ func (a *API) routeForNodes(s *api.Server) {
 		return
 	}
 	if a.values == nil {
-		a.values = a.newFeed(s.Broker())
+		a.values = FeedNew(a.feedOptions(s.Broker()))
 	}
 	s.HandleForNodes("GET "+findingsPath, api.Read, a.serveFindings(s))
 	s.HandleForNodes("GET "+nodePath, api.Read, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -77,10 +77,7 @@ func (a *API) routeForNodes(s *api.Server) {
 		}
 		x.Noted, _ = strconv.ParseInt(r.FormValue("after"), 10, 64) // 0 asks for all
 		if a.visits != nil {
-			x.Visits = a.visits.endedAfter(x.Noted, visitsAtOnce)
-		}
-		if len(x.Visits) > 0 {
-			x.Noted = x.Visits[len(x.Visits)-1].noted
+			x.Visits, x.Noted = a.visits.endedAfter(x.Noted, visitsAtOnce)
 		}
 		api.SendJSON(w, r, x)
 	}))
@@ -167,7 +164,7 @@ func (a *API) askNode(ctx context.Context, s *api.Server, name string, n *otherN
 			return nodeReport{}, true
 		}
 		if a.visits != nil {
-			a.visits.learn(x.Visits, false)
+			a.visits.learn(x.Visits)
 		}
 		n.noted = x.Noted
 		if len(x.Visits) < visitsAtOnce {

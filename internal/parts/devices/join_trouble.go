@@ -68,7 +68,7 @@ func (a *API) addReports(r *roster, s *api.Server, reports []nodeReport, period 
 
 // isOfRemovedUser reports whether a finding is about a stored user that no longer exists.
 func (a *API) isOfRemovedUser(f *judge.Finding) bool {
-	if a.visits == nil || storedUser(a.table, f.User) != nil {
+	if a.visits == nil || a.table.User(f.User) != nil {
 		return false
 	}
 	last := a.visits.last(f.ClientID, f.User)

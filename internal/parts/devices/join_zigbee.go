@@ -4,22 +4,11 @@ import (
 	"context"
 	"maps"
 	"slices"
-
-	"github.com/myelin-mqtt/myelin/broker"
 )
 
-// zigbeeSource returns where the messages of Zigbee networks are.
-func (a *API) zigbeeSource(b *broker.Broker) ZigbeeSource {
-	from := ZigbeeSource{Broker: b, History: a.recorded()}
-	if from.History != nil {
-		from.Keeps = a.history.Keeps
-	}
-	return from
-}
-
 // addZigbee adds the devices of each zigbee2mqtt gateway. gateways holds each gateway's last connection, by base topic.
-func (a *API) addZigbee(ctx context.Context, r *roster, b *broker.Broker, gateways map[string]*visit) {
-	r.networks = a.networks.Read(ctx, a.zigbeeSource(b), slices.Sorted(maps.Keys(gateways)))
+func (a *API) addZigbee(ctx context.Context, r *roster, gateways map[string]*visit) {
+	r.networks = a.values.Networks(ctx, slices.Sorted(maps.Keys(gateways)))
 	for _, n := range r.networks { // the default base topic is last, and takes a user that no other has taken
 		of := r.gatewayOfNetwork(&n, gateways[n.Base])
 		first := len(r.all)

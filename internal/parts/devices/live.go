@@ -26,14 +26,14 @@ const (
 	liveBytes    = 4 << 10         // of each message
 )
 
-// live keeps the latest messages of a few devices. The zero value is ready, and does not observe the broker.
+// live keeps the latest messages of a few devices.
 type live struct {
+	values *feed
 	wanted atomic.Pointer[liveKeys] // the observer reads it without the lock
 
-	mu     sync.Mutex // guards the fields below, and each liveFeed
-	stop   func()     // nil: it does not observe
-	timer  *time.Timer
-	values *feed
+	mu    sync.Mutex // guards the fields below, and each liveFeed
+	stop  func()     // nil: it does not observe
+	timer *time.Timer
 }
 
 type liveKeys struct{ clients, topics map[string]*liveFeed }
@@ -43,27 +43,31 @@ type liveFeed struct {
 	messages []recorder.Record // the oldest first
 }
 
-// follow starts or continues to collect a device's messages, and returns the messages collected so far, newest first.
-func (l *live) follow(values *feed, x *subject) []recorder.Record {
-	all, hasShrunk := l.renew(values, x)
+// Follow starts or continues to collect the messages on some topics or, if topics is nil, of some clients. It returns
+// the messages collected so far, newest first.
+func (f *feed) Follow(topics, clients []string) []recorder.Record {
+	all, hasShrunk := f.live.renew(topics, clients)
 	if hasShrunk {
-		l.dropUnheardAlarms(values)
+		f.live.dropUnheardAlarms()
 	}
 	return all
 }
 
+// StopFollowing ends all that Follow has started.
+func (f *feed) StopFollowing() { f.live.end() }
+
 // dropUnheardAlarms removes the alarms whose ends the broker would no longer hear.
-func (l *live) dropUnheardAlarms(values *feed) {
+func (l *live) dropUnheardAlarms() {
 	keys := cmp.Or(l.wanted.Load(), new(liveKeys))
-	values.Remove(func(v *current.Value) bool {
+	l.values.Remove(func(v *current.Value) bool {
 		isHeard := keys.clients[v.Sender.Client] != nil || keys.topics[v.Topic] != nil
 		return v.Source == current.Glimpsed && !isHeard && v.Detection() == reading.Alarm
 	})
-	values.retained.restart()
+	l.values.retained.restart()
 }
 
-// renew implements follow. hasShrunk says that it has stopped following another device.
-func (l *live) renew(values *feed, x *subject) (all []recorder.Record, hasShrunk bool) {
+// renew implements Follow. hasShrunk says that it has stopped following another device.
+func (l *live) renew(topics, clients []string) (all []recorder.Record, hasShrunk bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()
@@ -72,10 +76,10 @@ func (l *live) renew(values *feed, x *subject) (all []recorder.Record, hasShrunk
 		keys = liveKeys{maps.Clone(old.clients), maps.Clone(old.topics)}
 	}
 	feeds := keys.clients
-	names := slices.Collect(maps.Keys(x.clients))
-	if x.topics() != nil {
+	names := clients
+	if topics != nil {
 		feeds = keys.topics
-		names = x.topics()
+		names = topics
 	}
 	before := len(feeds)
 	maps.DeleteFunc(feeds, func(_ string, f *liveFeed) bool { return now.Sub(f.asked) > liveFor })
@@ -91,8 +95,7 @@ func (l *live) renew(values *feed, x *subject) (all []recorder.Record, hasShrunk
 	}
 	l.wanted.Store(&keys)
 	if l.stop == nil {
-		l.values = values
-		l.stop = values.broker.Observe(l.observe)
+		l.stop = l.values.o.Broker.Observe(l.observe)
 		l.timer = time.AfterFunc(liveFor, l.end)
 	}
 	l.timer.Reset(liveFor)
@@ -134,9 +137,9 @@ func (l *live) end() {
 	}
 	l.stop = nil
 	l.wanted.Store(nil)
-	values := l.values
+	wasUsed := l.timer != nil
 	l.mu.Unlock()
-	if values != nil {
-		l.dropUnheardAlarms(values)
+	if wasUsed {
+		l.dropUnheardAlarms()
 	}
 }

@@ -2,16 +2,9 @@ package devices
 
 import (
 	"context"
-	"path/filepath"
 	"time"
 
-	"github.com/spf13/cobra"
-
 	"github.com/myelin-mqtt/myelin/internal/access/acl"
-	"github.com/myelin-mqtt/myelin/internal/base/background"
-	"github.com/myelin-mqtt/myelin/internal/base/budget"
-	"github.com/myelin-mqtt/myelin/internal/base/clock"
-	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 	"github.com/myelin-mqtt/myelin/internal/forward"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
@@ -21,6 +14,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 	"github.com/myelin-mqtt/myelin/internal/server/metrics"
 	"github.com/myelin-mqtt/myelin/internal/server/part"
+	"github.com/spf13/cobra"
 )
 
 // Part describes the devices feature for the list of parts in package main. It must come after the monitor's part,
@@ -46,15 +40,6 @@ func watchCommand(c *cobra.Command, o api.Operation, _ map[string]any) part.Arou
 	c.Flags().Lookup("user").Hidden = true
 	return func(_ *api.Caller, call part.Call) error { return call(c.Context(), o) }
 }
-
-const (
-	// fileName is the file in the data directory that records each client's last connection.
-	fileName = "last-seen.jsonl"
-	// saveStep is the interval at which the last connections are saved. It is long, to reduce the wear on an SD card.
-	saveStep = 5 * time.Minute
-	// maxVisits limits the absent clients that are remembered, besides one for each stored user.
-	maxVisits = 250_000
-)
 
 type service struct {
 	*part.Host
@@ -82,55 +67,34 @@ func (s *service) start(context.Context) (stop func(), err error) {
 	s.table = s.Identities
 	s.reach = s.Reach
 	s.presence = s.Started.Broker.SysClients
-	s.visits = newVisits(s.table, int(budget.OfProgram().Share(maxVisits)))
-	s.visits.claims = hidden.Get(s.Broker).Claims()
-	file := visitFile{log: s.Log}
+	dir := ""
 	if s.Started.Durability != "memory" {
-		file.name = filepath.Join(s.Started.Data, fileName)
+		dir = s.Started.Data
 	}
-	started := time.Now()
-	stopWatching := hidden.Get(s.Broker).WatchVisits(s.visits.note)
-	s.started = started
-	stopSaving := background.Start(context.Background(), func(ctx context.Context) {
-		s.visits.readPresence(s.Broker)
-		file.load(s.visits, started)
-		close(s.visits.loaded)
-		saved := started
-		save := func() {
-			now := time.Now()
-			period := max(now.Sub(saved), now.Round(0).Sub(saved)) // only the wall clock runs during a suspension
-			s.visits.findLasting(s.Broker, period)
-			file.save(s.visits, time.Now())
-			saved = now
-		}
-		for range clock.Ticks(ctx.Done(), saveStep) {
-			save()
-		}
-		save()
-	})
+	s.started = time.Now()
+	var stopVisits func()
+	s.visits, stopVisits = VisitsStart(s.Broker, s.table, dir, s.Log)
 	stopFeed := s.startFeed()
 	return func() {
 		stopFeed()
-		stopWatching()
-		stopSaving()
+		stopVisits()
 	}, nil
 }
 
 // startFeed makes the table of current values.
 func (s *service) startFeed() (stop func()) {
-	s.mayPublish = s.rulesAllow
-	s.values = s.newFeed(s.Broker)
-	s.values.declarations.log = s.Log
+	o := s.feedOptions(s.Broker)
+	o.Log = s.Log
+	o.MayPublish = s.rulesAllow
+	s.values = FeedNew(o)
 	if s.history.Store == nil {
 		return func() {}
 	}
-	s.values.history = s.history.Store
-	s.values.queue = forward.SessionOf(recorder.Name, s.Started.Node)
-	s.values.kept.Store(new(config.Of[history.Settings](s.Started)))
-	return s.values.start(s.Started.Data, s.Log)
+	queue := forward.SessionOf(recorder.Name, s.Started.Node)
+	return s.values.Start(s.history.Store, queue, config.Of[history.Settings](s.Started), s.Started.Data)
 }
 
-// rulesAllow implements API.mayPublish.
+// rulesAllow implements FeedOptions.MayPublish.
 func (s *service) rulesAllow(who current.Sender, topic string) bool {
 	q := acl.Query{User: who.User, Client: who.Client, Publish: true, Topic: topic}
 	var grant any
@@ -149,6 +113,6 @@ func (s *service) rulesAllow(who current.Sender, topic string) bool {
 func (s *service) metrics(to *metrics.Scrape) {
 	ignored := to.Metric("declarations_ignored_total", "Discovery messages that were invalid or exceeded the capacity limit.")
 	if s.values != nil {
-		ignored.Add(float64(s.values.declarations.ignored.Load()))
+		ignored.Add(float64(s.values.IgnoredDeclarations()))
 	}
 }

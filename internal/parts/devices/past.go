@@ -87,13 +87,16 @@ func (r *roster) subject(e *entry) *subject {
 	return x
 }
 
+// presenceKeyOf returns a key for a user that cannot collide with a topic [MQTT-4.7.3-2].
+func presenceKeyOf(user string) string { return "\x00" + user }
+
 // addPresence extends a history query so that it selects the device's presence messages. It returns the key by which
 // these messages are matched to the device, or "" if there are none.
 func (x *subject) addPresence(to *recorder.Senders) (key string) {
 	switch x.source {
 	case fromUser:
 		to.Users[x.name] = true
-		return keyOfUser(x.name)
+		return presenceKeyOf(x.name)
 	case fromClient:
 		key = store.PresenceTopic(x.name)
 	case fromZigbee:
@@ -155,7 +158,7 @@ func (a *API) trace(ctx context.Context, some []*subject, from time.Time) error 
 		err := h.ReadBack(ctx, recorder.Period{From: from}, of, func(m *recorder.Record) bool {
 			if p, ok := store.ReadPresence(m.Payload); ok {
 				byKey[m.Topic].addConnection(&p)
-				byKey[keyOfUser(p.User)].addConnection(&p)
+				byKey[presenceKeyOf(p.User)].addConnection(&p)
 			}
 			return true
 		})

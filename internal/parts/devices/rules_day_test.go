@@ -112,7 +112,6 @@ func (h *ruledHome) start() {
 	quiet := slog.New(slog.DiscardHandler)
 	h.listener = simulated.Listen()
 	h.api = &API{table: h.users, visits: newVisits(h.users, 1000), started: time.Now()}
-	close(h.api.visits.loaded)
 	options := broker.Options{
 		IO: "goroutine", Loops: 1, Listeners: []broker.Listener{{URL: "tcp://127.0.0.1:0", Open: withPort{h.listener}}}, SysInterval: -1,
 		MaxMemory: -1, Logger: quiet, DataDir: filepath.Join(h.dir, "data"),

@@ -38,9 +38,11 @@ func (r *roster) addText(e *entry) (span textSpan) {
 	return span
 }
 
+const maxWord = 256 // bytes
+
 func (r *roster) addWord(word string, end byte) {
 	from := len(r.texts)
-	r.texts = append(r.texts, word[:min(len(word), maxText)]...)
+	r.texts = append(r.texts, word[:min(len(word), maxWord)]...)
 	for i, c := range r.texts[from:] {
 		if c >= utf8.RuneSelf {
 			r.texts = append(r.texts[:from], bytes.ToLower(r.texts[from:])...)

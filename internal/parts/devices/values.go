@@ -3,6 +3,7 @@ package devices
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -246,10 +247,15 @@ func (a *API) currentValues(r *roster, e *entry) []DeviceSeries {
 	return e.ranked(found.series)
 }
 
+// follow lets the broker listen to a device for a while, and returns its messages so far, newest first.
+func (a *API) follow(x *subject) []recorder.Record {
+	return a.values.Follow(x.topics(), slices.Collect(maps.Keys(x.clients)))
+}
+
 // findValues returns the values of one device. Without a history, the broker then listens to the device for a while.
 func (a *API) findValues(x *subject) shown {
 	if a.recorded() == nil {
-		a.live.follow(a.values, x)
+		a.follow(x)
 	}
 	a.values.readRetained()
 	return a.shownValues(x)[0]

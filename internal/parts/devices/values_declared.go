@@ -24,7 +24,7 @@ func (a *API) shownValues(some ...*subject) []shown {
 	for _, x := range some {
 		wanted = append(wanted, x.selection())
 	}
-	values := declared.Values(a.values.Declared(everyField))
+	values := a.values.DeclaredValues()
 	all := make([]shown, len(some))
 	for i, found := range a.values.find(wanted...) {
 		x := some[i]
@@ -44,7 +44,7 @@ func (a *API) shownValues(some ...*subject) []shown {
 // it. A value that a rule matches keeps its place.
 func (a *API) setStaleTimes(x *subject, all []DeviceSeries) {
 	limit := day
-	if keep := a.values.settings().Keep; keep > 0 {
+	if keep := a.values.KeepsFor(); keep > 0 {
 		limit = min(limit, keep)
 	}
 	isMatched := map[reading.Quantity]bool{}
@@ -136,7 +136,7 @@ func declaredSeries(v *current.Value, e *declared.Entity, values declared.Values
 
 // unreadDeclaration describes a declaration of the device that finds no value on a topic with values, or returns "".
 func (a *API) unreadDeclaration(x *subject, shown []DeviceSeries) string {
-	values := a.values.Declared(everyField)
+	values := a.values.DeclaredValues()
 	isAsked := map[string]bool{}
 	for _, s := range shown {
 		if isAsked[s.Topic] {

@@ -45,7 +45,7 @@ type visit struct {
 	noted  int64 // when this node has learned of it; 0: from another node
 }
 
-// keyOfUser returns a map key for a user name that cannot collide with a client identifier or a topic.
+// keyOfUser returns a map key for a user name that cannot collide with a client identifier.
 func keyOfUser(name string) string { return "\x00" + name }
 
 // key returns the key of v in visits.all: its client identifier, or a key for its user if v.Passing is set.
@@ -95,9 +95,9 @@ const maxText = 256
 // fields below it.
 type visits struct {
 	claims *ownclient.Claims
-	table  *identity.Table // nil: there are no stored users
+	users  *identity.Table // nil: there are no stored users
 	limit  int
-	loaded chan struct{} // closed when it has what the last run has left
+	loaded chan struct{} // closed when it has what the last run has left; nil if there is nothing to load
 
 	mu      sync.Mutex
 	all     map[string]*visit // by key
@@ -107,21 +107,18 @@ type visits struct {
 	shrunk  int               // the length of all after the last call of shrink
 }
 
-func newVisits(table *identity.Table, limit int) *visits {
+// newVisits returns a table that remembers up to limit absent clients, and saves nothing. users may be nil.
+func newVisits(users *identity.Table, limit int) *visits {
 	return &visits{
-		table: table, limit: limit, claims: new(ownclient.Claims),
-		loaded: make(chan struct{}), all: map[string]*visit{}, unsaved: map[string]bool{},
+		users: users, limit: limit, claims: new(ownclient.Claims),
+		all: map[string]*visit{}, unsaved: map[string]bool{},
 	}
 }
 
-func storedUser(table *identity.Table, name string) *identity.User {
-	if table == nil || name == "" {
-		return nil
-	}
-	return table.User(name)
+// VisitsIsAssigned reports whether the broker has chosen a client identifier.
+func VisitsIsAssigned(clientID string) bool {
+	return strings.HasPrefix(clientID, snapshot.AssignedPrefix)
 }
-
-func isAssigned(clientID string) bool { return strings.HasPrefix(clientID, snapshot.AssignedPrefix) }
 
 // note records the beginning or the end of a connection.
 func (s *visits) note(x snapshot.Visit) {
@@ -146,7 +143,7 @@ func (s *visits) note(x snapshot.Visit) {
 		delete(s.unsaved, v.Client)
 		v.Passing = true
 	}
-	if (isAssigned(x.ClientID) && v.Gateway == "") || len(x.ClientID) > maxText {
+	if (VisitsIsAssigned(x.ClientID) && v.Gateway == "") || len(x.ClientID) > maxText {
 		v.Passing = true
 	}
 	hasUnstoredUser := v.User != "" && v.UserID == 0
@@ -159,21 +156,12 @@ func (s *visits) note(x snapshot.Visit) {
 	}
 }
 
-func (s *visits) isLoaded() bool {
-	select {
-	case <-s.loaded:
-		return true
-	default:
-		return false
-	}
-}
-
 // lasting is the age at which an open connection is saved. The end of a younger one will not say that it is steady.
 const lasting = store.ShortVisit + time.Second
 
 // noteLasting records an open connection that note has left out, so that the next save has it.
 func (s *visits) noteLasting(x snapshot.Visit) {
-	if s.claims.IsOwn(x.ClientID) || isAssigned(x.ClientID) || len(x.ClientID) > maxText {
+	if s.claims.IsOwn(x.ClientID) || VisitsIsAssigned(x.ClientID) || len(x.ClientID) > maxText {
 		return
 	}
 	v := s.visitOf(x)
@@ -213,9 +201,9 @@ func (s *visits) visitOf(x snapshot.Visit) *visit {
 	}
 	if !x.Ended.IsZero() {
 		v.Ended = x.Ended.UnixMilli()
-		v.Steady = !isAssigned(x.ClientID) && x.Ended.Sub(x.Began) >= store.ShortVisit
+		v.Steady = !VisitsIsAssigned(x.ClientID) && x.Ended.Sub(x.Began) >= store.ShortVisit
 	}
-	if u := storedUser(s.table, x.User); u != nil {
+	if u := s.users.User(x.User); u != nil {
 		v.User = u.Name
 		v.UserID = u.ID
 	}
@@ -235,14 +223,13 @@ func (s *visits) put(v *visit, own bool) {
 	}
 }
 
-// learn stores each of the given visits, unless a later visit of the same client is known. If own is true, the visits
-// are also reported to the other nodes.
-func (s *visits) learn(some []*visit, own bool) {
+// learn stores the visits of another node, unless a later visit of the same client is known.
+func (s *visits) learn(some []*visit) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, v := range some {
 		if v.follows(s.all[v.key()]) {
-			s.put(v, own)
+			s.put(v, false)
 		}
 	}
 }
@@ -255,7 +242,7 @@ func (s *visits) readPresence(b *broker.Broker) {
 		if !ok || p.IsOnline() || s.claims.IsOwn(p.Client) {
 			return true
 		}
-		if s.table != nil && s.table.Removal(p.User) != nil {
+		if s.users != nil && s.users.Removal(p.User) != nil {
 			return true
 		}
 		v := s.visitOf(snapshot.Visit{
@@ -313,8 +300,8 @@ func (s *visits) copy() map[string]*visit {
 }
 
 // endedAfter returns the visits that this node has recorded since the given cursor, oldest first and up to the given
-// limit. Connections that are still open are left out, unless they belong to gateways.
-func (s *visits) endedAfter(noted int64, limit int) (some []*visit) {
+// limit, and the next cursor. Connections that are still open are left out, unless they belong to gateways.
+func (s *visits) endedAfter(noted int64, limit int) (some []*visit, next int64) {
 	s.mu.Lock()
 	for _, v := range s.all {
 		if v.noted > noted && (v.Ended != 0 || v.Gateway != "") {
@@ -323,7 +310,11 @@ func (s *visits) endedAfter(noted int64, limit int) (some []*visit) {
 	}
 	s.mu.Unlock()
 	slices.SortFunc(some, func(a, b *visit) int { return cmp.Compare(a.noted, b.noted) })
-	return some[:min(len(some), limit)]
+	some = some[:min(len(some), limit)]
+	if len(some) == 0 {
+		return nil, noted
+	}
+	return some, some[len(some)-1].noted
 }
 
 // takeUnsaved returns the visits that need to be saved. It then drops the open connections among them from memory,
@@ -384,7 +375,7 @@ func (s *visits) worthKeeping(all map[string]*visit, now time.Time) map[string]*
 			last.Steady = false
 			v = &last
 		}
-		removed := v.UserID != 0 && s.table != nil && s.table.Removed(v.User, v.UserID)
+		removed := v.UserID != 0 && s.users != nil && s.users.Removed(v.User, v.UserID)
 		if !removed && (!v.Passing || v.UserID != 0) && v.follows(kept[v.key()]) {
 			kept[v.key()] = v
 		}

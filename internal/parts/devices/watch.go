@@ -32,7 +32,7 @@ func (a *API) answerMonitor(server func() *api.Server) {
 	a.monitor.DeviceAt = func(ctx context.Context, m *probe.Match) (id, label string) { return a.identify(ctx, server(), m) }
 	a.monitor.Values = func(covers func(*reading.Reading) bool) ([]probe.Known, bool) { return a.values.forRule(covers) }
 	a.monitor.ForgetAlarm = a.forgetAlarm
-	a.monitor.Declarations = ruleDeclarations{a}
+	a.monitor.Declarations = a.values.DeclarationsForRules()
 	a.monitor.Complete = func(ctx context.Context, p *monitor.StoredProbe) error { return a.complete(ctx, server(), p) }
 }
 
@@ -47,7 +47,7 @@ func (a *API) sight(ctx context.Context, s *api.Server, id string, limit time.Du
 		return probe.Sighting{Present: true}, nil
 	}
 	if a.isRetiredGateway(id) {
-		return probe.Sighting{BrokerStart: a.started, Retired: true, Unlisted: storedUser(a.table, name) == nil}, nil
+		return probe.Sighting{BrokerStart: a.started, Retired: true, Unlisted: a.table.User(name) == nil}, nil
 	}
 	r, err := a.roster(ctx, s, time.Second/2)
 	if err != nil {
@@ -233,4 +233,18 @@ func (a *API) isStillConnected(s *api.Server, id string) bool {
 
 func (e *entry) isWatchedWithin(limit time.Duration) bool {
 	return e.probe != nil && e.probe.device != "" && e.probe.limit <= limit
+}
+
+// complete adds to a probe what lets it follow a rename of its device, and the name of its declared value.
+func (a *API) complete(ctx context.Context, s *api.Server, p *monitor.StoredProbe) (err error) {
+	for _, field := range p.Field {
+		if e := a.values.index().Entity(field); e != nil {
+			p.Title = e.Name
+		}
+	}
+	if p.WatchesDeclared() { // earlier releases would never miss the device, and refuse a watch with a field
+		p.Field = []string{probe.AnyField}
+	}
+	p.Address, err = a.lastingAddress(ctx, s, p)
+	return err
 }

@@ -90,7 +90,7 @@ func (a *API) storeWatchOrRule(ctx context.Context, s *api.Server, in *watchIn) 
 	replace := in.Replace || (isOfDetector && hasDefaults(old))
 	return m.StoreProbe(ctx, replace, func() (none monitorpart.ProbeParams, _ error) {
 		if in.User != "" {
-			if storedUser(a.table, in.User) == nil {
+			if a.table.User(in.User) == nil {
 				return none, api.NotFound("there is no stored user "+fault.Quote(in.User), "`myelin ctl user list` lists them")
 			}
 			in.Device = "user:" + in.User

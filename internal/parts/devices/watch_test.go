@@ -53,7 +53,6 @@ func startHome(t *testing.T) *virtualHome {
 	if err != nil {
 		t.Fatal(err)
 	}
-	close(h.api.visits.loaded)
 	hidden.Get(b).WatchVisits(h.api.visits.note)
 	h.server = api.New(api.Options{Broker: b, Logger: quiet}, h.api.Extend)
 	ended := make(chan error, 1)

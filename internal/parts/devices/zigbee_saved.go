@@ -24,14 +24,14 @@ type savedSign struct {
 	Offline time.Time `json:"offline,omitzero"`
 }
 
-// Save brings the signs of life up to date, and returns those on the topics for which keeps is true.
-func (n *ZigbeeNetworks) Save(from ZigbeeSource, keeps func(topic string) bool) (all []ZigbeeSavedSigns) {
+// Save brings the signs of life up to date, and returns those on the topics of the history.
+func (n *ZigbeeNetworks) Save(from ZigbeeSource) (all []ZigbeeSavedSigns) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, network := range n.read(context.Background(), from, slices.Sorted(maps.Keys(n.all))) {
 		saved := ZigbeeSavedSigns{Base: network.Base}
 		for name, x := range n.all[network.Base].signs.devices {
-			if keeps(name) {
+			if from.Keeps(name) {
 				saved.Devices = append(saved.Devices, savedSign{name, x.address, x.heard, x.offline})
 			}
 		}
