@@ -12,6 +12,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
+	"github.com/myelin-mqtt/myelin/internal/parts/devices/feed"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -104,7 +105,7 @@ func (x *subject) eventOf(m *recorder.Record) (e DeviceEvent) {
 // sentEvent converts a message of the device into an event, with its main values.
 func (x *subject) sentEvent(m *recorder.Record) DeviceEvent {
 	e := messageEvent(m.Time(), m.Client, &m.Message)
-	e.Values = slices.DeleteFunc(brief(x.ranked(x.valuesIn(messageOf(m)))), func(v DeviceValue) bool {
+	e.Values = slices.DeleteFunc(brief(x.ranked(x.valuesIn(feed.MessageOf(m)))), func(v DeviceValue) bool {
 		return e.Payload != nil && v.Value == strings.TrimSpace(*e.Payload) // the payload is only this value
 	})
 	return e

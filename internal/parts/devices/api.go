@@ -8,6 +8,8 @@ import (
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/access/identity"
+	"github.com/myelin-mqtt/myelin/internal/parts/devices/feed"
+	"github.com/myelin-mqtt/myelin/internal/parts/devices/visits"
 	"github.com/myelin-mqtt/myelin/internal/parts/history"
 	"github.com/myelin-mqtt/myelin/internal/parts/monitor"
 	"github.com/myelin-mqtt/myelin/internal/parts/users"
@@ -23,7 +25,7 @@ type API struct {
 	users   *users.API
 	history *history.API
 	table   *identity.Table
-	visits  *visits
+	visits  *visits.Table
 	reach   func() accounts.Reach
 
 	presence bool // the broker publishes presence messages
@@ -31,7 +33,7 @@ type API struct {
 	started     time.Time
 	connectedAs sync.Map // the id of a watched device to its login
 
-	values *feed // nil without a broker
+	values *feed.Feed // nil without a broker
 	joined joined
 }
 
@@ -67,9 +69,9 @@ func (a *API) Extend(o *api.Options) {
 	o.OnClose = append(o.OnClose, a.close)
 }
 
-func (a *API) feedOptions(b *broker.Broker) FeedOptions {
+func (a *API) feedOptions(b *broker.Broker) feed.Options {
 	filters := func(u *identity.User) []string { return a.users.Accounts.TopicsOf(u).Publish }
-	return FeedOptions{Broker: b, Users: a.table, PublishFilters: filters}
+	return feed.Options{Broker: b, Users: a.table, PublishFilters: filters}
 }
 
 func (a *API) close() {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/access/identity"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/internal/parts/devices/feed"
 	"github.com/myelin-mqtt/myelin/internal/server/accounts"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -393,7 +394,7 @@ func TestAWatchPausesWhileValuesThatExpireAreLoaded(t *testing.T) {
 		h.send("zwave", "zwave/hall", "OFF")
 		h.pass(2)
 		for _, isLoaded := range []bool{false, true} {
-			r := h.rosterWith(func(x *FeedDiscovery) { x.IsLoading = !isLoaded })
+			r := h.rosterWith(func(x *feed.Discovery) { x.IsLoading = !isLoaded })
 			for id, expires := range map[string]bool{"declared:hub/hall": true, "declared:hub/attic": false} {
 				got := h.api.sightingOf(r, &r.all[r.watchedAs(id)], time.Hour).Paused
 				if want := expires && !isLoaded; got != want {

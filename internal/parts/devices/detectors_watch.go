@@ -111,7 +111,7 @@ func (a *API) reportsDeath(r *roster, e *entry) bool {
 	if g := r.gatewayOf(e); g != nil && g.asGateway() != nil && (g.connectsForEachRun() || a.isInShortRun(r, g)) {
 		return false
 	}
-	return r.hasOwnAvailability(e) && (e.source == fromZigbee || a.values.hearsAny(e.declared().topics))
+	return r.hasOwnAvailability(e) && (e.source == fromZigbee || a.values.HearsAny(e.declared().topics))
 }
 
 // spaceForDetectors returns how many more watches of detectors may be stored. A tenth of the space is left to others.

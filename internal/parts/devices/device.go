@@ -119,7 +119,7 @@ func (a *API) update(b *broker.Broker, r *roster, e *entry) *entry {
 	now.session = exists
 	now.Connected = i.Connected
 	now.Waiting = i.Queued + i.Inflight
-	last := a.visits.last(now.ID, now.User)
+	last := a.visits.Last(now.ID, now.User)
 	cameBy := last != nil && last.Ended > r.at.UnixMilli()
 	switch {
 	case i.Connected && !e.Connected:

@@ -9,6 +9,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/reading"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
 	"github.com/myelin-mqtt/myelin/internal/observe/declared"
+	"github.com/myelin-mqtt/myelin/internal/parts/devices/zigbee"
 )
 
 // RemovalStep is one step in removing a device.
@@ -60,7 +61,7 @@ func (a *API) removalOf(d *DeviceDetail, r *roster, e *entry) (all removal) {
 		all.say("Turn it off, or it returns.")
 	}
 	if g := e.asGateway(); g != nil && g.base != "" {
-		all.run("Delete its list of devices.", clearCommand(g.base+ZigbeeListTopic))
+		all.run("Delete its list of devices.", clearCommand(g.base+zigbee.ListTopic))
 	}
 	var discovery []string
 	for _, x := range removed {
@@ -161,10 +162,10 @@ func (a *API) ownTopics(r *roster, some []*entry, heardOn string) (topics []stri
 			topics = append(topics, e.declared().topics...)
 		}
 		if e.source == fromZigbee && e.rare.hasAvailability {
-			topics = append(topics, e.rare.topic+ZigbeeAvailabilitySuffix)
+			topics = append(topics, e.rare.topic+zigbee.AvailabilitySuffix)
 		}
 	}
-	for _, found := range a.values.find(wanted...) {
+	for _, found := range a.values.FindValues(wanted...) {
 		for _, v := range found.Values {
 			topics = append(topics, v.Topic)
 		}

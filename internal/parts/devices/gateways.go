@@ -109,7 +109,7 @@ func (a *API) watchedDeclarers() map[string]bool {
 		return nil
 	}
 	clients := map[string]bool{}
-	for _, d := range a.values.index().Devices {
+	for _, d := range a.values.Index().Devices {
 		if isWatched(d, addresses) {
 			clients[d.From.Client] = true
 		}

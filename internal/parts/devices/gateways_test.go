@@ -11,6 +11,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/access/identity"
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/internal/parts/devices/zigbee"
 	monitorpart "github.com/myelin-mqtt/myelin/internal/parts/monitor"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -79,10 +80,10 @@ func TestWhichGatewaysAreDown(t *testing.T) {
 	}{
 		"offline":                     {entry{}, "", hour, true},
 		"the broker has just started": {entry{}, "", 20 * time.Second, false},
-		"never connected":             {entry{reported: status{state: judge.Never}}, ZigbeeDefaultBase, hour, false},
-		"disabled":                    {entry{user: &identity.User{Profile: &identity.Profile{Disabled: true}}}, ZigbeeDefaultBase, hour, false},
+		"never connected":             {entry{reported: status{state: judge.Never}}, zigbee.DefaultBase, hour, false},
+		"disabled":                    {entry{user: &identity.User{Profile: &identity.Profile{Disabled: true}}}, zigbee.DefaultBase, hour, false},
 		"a short run":                 {entry{sleeps: true}, "", hour, false},
-		"a short run of zigbee2mqtt":  {entry{sleeps: true}, ZigbeeDefaultBase, hour, true},
+		"a short run of zigbee2mqtt":  {entry{sleeps: true}, zigbee.DefaultBase, hour, true},
 		"its watch allows a day":      {entry{probe: &watcher{device: "user:x", limit: runLimit}}, "", hour, false},
 	} {
 		r := &roster{at: time.Now(), all: []entry{c.entry}}
@@ -118,7 +119,7 @@ func TestAllDetectorsComeWithWatches(t *testing.T) {
 		h.mustStore(watchIn{Device: "zigbee", Silent: "2m"}, watchIn{All: "detectors"})
 		h.clients["zwave"] = h.connectHub("zwave")
 		for _, name := range []string{"idle", "running"} {
-			h.api.visits.watch(name) // it stays listed, like a stored user
+			h.api.visits.Watch(name) // it stays listed, like a stored user
 			h.write(h.connectHub(name), []byte{byte(packet.DISCONNECT) << 4, 0})
 		}
 		h.pass(2)

@@ -107,7 +107,7 @@ func (a *API) watchGateways(ctx context.Context, r *roster, filter string) error
 
 // isInShortRun reports whether a gateway has just connected, and its connection before was a single run.
 func (a *API) isInShortRun(r *roster, e *entry) bool {
-	return e.asGateway().base == "" && r.at.Sub(timeOf(e.connectedAt())) < store.ShortVisit && a.visits.hasWokenUp(e.ID, e.User)
+	return e.asGateway().base == "" && r.at.Sub(timeOf(e.connectedAt())) < store.ShortVisit && a.visits.HasWokenUp(e.ID, e.User)
 }
 
 // hasDetectorOn reports whether a detector behind a gateway sends on a topic filter. If zigbee2mqtt does not describe a

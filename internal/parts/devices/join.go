@@ -12,6 +12,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
 	"github.com/myelin-mqtt/myelin/internal/observe/declared"
+	"github.com/myelin-mqtt/myelin/internal/parts/devices/feed"
+	"github.com/myelin-mqtt/myelin/internal/parts/devices/zigbee"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
@@ -61,7 +63,7 @@ type rare struct {
 	gateway  string // the base topic, if this device is a zigbee2mqtt gateway
 
 	asGateway  *gateway
-	definition *ZigbeeDefinition
+	definition *zigbee.Definition
 	declared   *declaredPart
 	idPrefix   string // keeps the devices of two gateways apart
 	matches    []DeviceMatch
@@ -147,7 +149,7 @@ type roster struct {
 	alarms     uint64              // the revision of the current values
 	strangers  []judge.Finding     // refusals of clients that are no devices, the latest first
 
-	networks     []ZigbeeNetwork
+	networks     []zigbee.Network
 	declarations *declared.Index // nil without a broker
 	rowOf        map[*declared.Device]int32
 	detectors    []int32 // the known detectors that are not behind a listed gateway
@@ -284,7 +286,7 @@ func (a *API) build(ctx context.Context, s *api.Server, period time.Duration) (_
 	ctx = context.WithoutCancel(ctx) // other requests wait for this roster too
 	reports, incomplete := a.reports(ctx, s)
 	if a.values != nil {
-		incomplete = cmp.Or(incomplete, a.values.doubt())
+		incomplete = cmp.Or(incomplete, a.values.Doubt())
 	}
 	r := a.join(ctx, s, reports, period)
 	r.incomplete = incomplete
@@ -292,7 +294,7 @@ func (a *API) build(ctx context.Context, s *api.Server, period time.Duration) (_
 }
 
 // isOutdated reports whether API.roster has to make a new roster. The caller holds mu.
-func (j *joined) isOutdated(age time.Duration, values *feed) bool {
+func (j *joined) isOutdated(age time.Duration, values *feed.Feed) bool {
 	switch {
 	case j.roster == nil || age < 0:
 		return true

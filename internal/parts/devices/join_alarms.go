@@ -9,6 +9,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
 	"github.com/myelin-mqtt/myelin/internal/observe/declared"
+	"github.com/myelin-mqtt/myelin/internal/parts/devices/zigbee"
 	monitorpart "github.com/myelin-mqtt/myelin/internal/parts/monitor"
 )
 
@@ -67,7 +68,7 @@ func (a *API) isForgotten(r *roster, v *current.Value) bool {
 // topic of its own, one level below.
 func (r *roster) zigbeeAt(topic string) int32 {
 	for _, name := range []string{topic, path.Dir(topic)} {
-		if i, ok := r.others["zigbee:"+strings.TrimPrefix(name, ZigbeeDefaultBase)]; ok && r.all[i].rare.topic == name {
+		if i, ok := r.others["zigbee:"+strings.TrimPrefix(name, zigbee.DefaultBase)]; ok && r.all[i].rare.topic == name {
 			return i
 		}
 	}

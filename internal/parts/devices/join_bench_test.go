@@ -10,6 +10,7 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
+	"github.com/myelin-mqtt/myelin/internal/parts/devices/visits"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/test/simulated"
@@ -24,7 +25,7 @@ func BenchmarkJoin(b *testing.B) {
 		names[i] = fmt.Sprintf("meter-%06d", i)
 	}
 	a := &API{table: tableOf(b, names...), started: time.Now()}
-	a.visits = newVisits(a.table, devices)
+	a.visits = visits.NewTable(a.table, devices)
 	listener := simulated.Listen()
 	quiet := slog.New(slog.DiscardHandler)
 	running, err := broker.New(broker.Options{
@@ -48,7 +49,7 @@ func BenchmarkJoin(b *testing.B) {
 		}
 	}
 	for _, name := range names[devices/5:] {
-		a.visits.note(snapshot.Visit{ClientID: name, User: name, Began: time.Now().Add(-time.Hour), Ended: time.Now()})
+		a.visits.Note(snapshot.Visit{ClientID: name, User: name, Began: time.Now().Add(-time.Hour), Ended: time.Now()})
 	}
 	b.ReportAllocs()
 	for b.Loop() {

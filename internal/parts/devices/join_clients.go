@@ -11,17 +11,18 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
+	"github.com/myelin-mqtt/myelin/internal/parts/devices/visits"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
 // addClients adds to r the broker's sessions, the clients that have left, and the stored users. It returns the last
 // connection of each zigbee2mqtt gateway, keyed by the gateway's base topic.
-func (a *API) addClients(r *roster, s *api.Server) (gateways map[string]*visit) {
-	var left map[string]*visit
+func (a *API) addClients(r *roster, s *api.Server) (gateways map[string]*visits.Visit) {
+	var left map[string]*visits.Visit
 	if a.visits != nil {
-		left = a.visits.copy()
+		left = a.visits.Copy()
 	}
-	gateways = map[string]*visit{}
+	gateways = map[string]*visits.Visit{}
 	size := hidden.Get(s.Broker()).CountSessions()
 	for _, v := range left {
 		if last := gateways[v.Gateway]; v.Gateway != "" && (last == nil || v.Began > last.Began) { // an old connection may end late
@@ -38,7 +39,7 @@ func (a *API) addClients(r *roster, s *api.Server) (gateways map[string]*visit) 
 	r.all = make([]entry, 0, max(size, users)+size/64+64)
 	r.users = make(map[string]int32, users)
 	r.texts = make([]byte, 0, cap(r.all)*usualText)
-	j := clientJoin{roster: r, table: a.table, several: map[string][]int32{}, visits: map[int32]*visit{}}
+	j := clientJoin{roster: r, table: a.table, several: map[string][]int32{}, visits: map[int32]*visits.Visit{}}
 	j.probes = a.storedProbes()
 	j.lastOfGateway = gateways
 	j.watchedDeclarers = a.watchedDeclarers()
@@ -79,11 +80,11 @@ type clientJoin struct {
 	*roster
 	table   *identity.Table
 	probes  map[string]monitor.StoredProbe
-	several map[string][]int32 // the clients of the users that have more than one
-	visits  map[int32]*visit   // of the entries that have no session
+	several map[string][]int32      // the clients of the users that have more than one
+	visits  map[int32]*visits.Visit // of the entries that have no session
 
-	lastOfGateway    map[string]*visit // the last connection of each zigbee2mqtt, by base topic
-	watchedDeclarers map[string]bool   // see API.watchedDeclarers
+	lastOfGateway    map[string]*visits.Visit // the last connection of each zigbee2mqtt, by base topic
+	watchedDeclarers map[string]bool          // see API.watchedDeclarers
 
 	unvisited []int32 // some absent sessions of stored users of which no connection is known
 }
@@ -92,7 +93,7 @@ type clientJoin struct {
 const maxUnvisited = 500
 
 // addSession adds the client of a session to the roster. last is its last known connection, or nil.
-func (j *clientJoin) addSession(c *snapshot.Client, last *visit) {
+func (j *clientJoin) addSession(c *snapshot.Client, last *visits.Visit) {
 	e := entry{Client: *c, session: true}
 	evidence := clientEvidence{isConnected: c.Connected, since: c.Since}
 	if !c.Connected && last != nil && last.Ended != 0 {
@@ -100,7 +101,7 @@ func (j *clientJoin) addSession(c *snapshot.Client, last *visit) {
 		e.User = cmp.Or(c.User, last.User)
 		e.Address = last.Address
 		e.cause = last.Cause
-		e.sleeps = last.isWakeUp()
+		e.sleeps = last.IsWakeUp()
 	}
 	e.setStatus(clientStatus(evidence))
 	i := j.addClient(e, j.table.User(e.User))
@@ -110,7 +111,7 @@ func (j *clientJoin) addSession(c *snapshot.Client, last *visit) {
 }
 
 // addVisit adds a client that has no session.
-func (j *clientJoin) addVisit(v *visit) {
+func (j *clientJoin) addVisit(v *visits.Visit) {
 	u := j.table.User(v.User)
 	switch {
 	case v.Ended == 0, v.UserID != 0 && (u == nil || u.ID != v.UserID):
@@ -118,13 +119,13 @@ func (j *clientJoin) addVisit(v *visit) {
 	case u == nil && v.Gateway == "" && !j.staysListed(v):
 		return
 	}
-	e := entry{Client: snapshot.Client{ID: v.Client, User: v.User, Address: v.Address}, cause: v.Cause, sleeps: v.isWakeUp()}
+	e := entry{Client: snapshot.Client{ID: v.Client, User: v.User, Address: v.Address}, cause: v.Cause, sleeps: v.IsWakeUp()}
 	e.setStatus(clientStatus(clientEvidence{since: v.Ended / 1000}))
 	j.visits[j.addClient(e, u)] = v
 }
 
 // staysListed reports whether a client that has no session any more is still listed as a device of its own.
-func (j *clientJoin) staysListed(v *visit) bool {
+func (j *clientJoin) staysListed(v *visits.Visit) bool {
 	return v.Steady && j.at.Sub(time.UnixMilli(v.Ended)) < store.KeepOffline
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
+	"github.com/myelin-mqtt/myelin/internal/parts/devices/feed"
 )
 
 // declareValue declares a value of a device on the topic radio/DEVICE/VALUE. Its availability is radio/status.
@@ -65,7 +66,7 @@ func TestExpiredValuesOutweighAvailability(t *testing.T) {
 }
 
 // rosterWith builds a roster of clients and declared devices from a changed snapshot of the declarations.
-func (h *ruledHome) rosterWith(change func(*FeedDiscovery)) *roster {
+func (h *ruledHome) rosterWith(change func(*feed.Discovery)) *roster {
 	r := &roster{at: time.Now(), others: map[string]int32{}}
 	h.api.addClients(r, h.server)
 	discovery := h.api.values.Discovery()
@@ -78,7 +79,7 @@ func TestADeviceWhoseValuesWereLostStaysListed(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := startRuledHome(t)
-		h.api.values = FeedNew(FeedOptions{Broker: h.server.Broker(), MayPublish: func(current.Sender, string) bool { return true }})
+		h.api.values = feed.New(feed.Options{Broker: h.server.Broker(), MayPublish: func(current.Sender, string) bool { return true }})
 		c := h.connect("radio", "radio/status")
 		h.clients["radio"] = c
 		for _, device := range []string{"fridge", "hall"} {
@@ -86,7 +87,7 @@ func TestADeviceWhoseValuesWereLostStaysListed(t *testing.T) {
 		}
 		h.pass(1)
 		for lostUntil, isListed := range map[int64]bool{0: false, time.Now().UnixMilli(): true} {
-			r := h.rosterWith(func(x *FeedDiscovery) { x.LostUntil = lostUntil })
+			r := h.rosterWith(func(x *feed.Discovery) { x.LostUntil = lostUntil })
 			if got := r.watchedAs("declared:radio/hall") >= 0; got != isListed {
 				t.Errorf("values lost until %d: got listed %v, want %v", lostUntil, got, isListed)
 			}

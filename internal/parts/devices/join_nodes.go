@@ -15,6 +15,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
+	"github.com/myelin-mqtt/myelin/internal/parts/devices/feed"
+	"github.com/myelin-mqtt/myelin/internal/parts/devices/visits"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
@@ -30,7 +32,7 @@ type nodeReport struct {
 	Losses  []judge.Finding
 
 	Messages map[string]uint64 // of its busiest clients; only in a cluster
-	Visits   []*visit
+	Visits   []*visits.Visit
 	Noted    int64 // the cursor for further visits
 }
 
@@ -66,7 +68,7 @@ func (a *API) routeForNodes(s *api.Server) {
 		return
 	}
 	if a.values == nil {
-		a.values = FeedNew(a.feedOptions(s.Broker()))
+		a.values = feed.New(a.feedOptions(s.Broker()))
 	}
 	s.HandleForNodes("GET "+findingsPath, api.Read, a.serveFindings(s))
 	s.HandleForNodes("GET "+nodePath, api.Read, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -77,7 +79,7 @@ func (a *API) routeForNodes(s *api.Server) {
 		}
 		x.Noted, _ = strconv.ParseInt(r.FormValue("after"), 10, 64) // 0 asks for all
 		if a.visits != nil {
-			x.Visits, x.Noted = a.visits.endedAfter(x.Noted, visitsAtOnce)
+			x.Visits, x.Noted = a.visits.EndedAfter(x.Noted, visitsAtOnce)
 		}
 		api.SendJSON(w, r, x)
 	}))
@@ -143,7 +145,7 @@ func (a *API) reports(ctx context.Context, s *api.Server) (all []nodeReport, inc
 		}
 	}
 	if slices.Contains(failed, true) && a.visits != nil {
-		a.visits.readPresence(s.Broker())
+		a.visits.ReadPresence(s.Broker())
 	}
 	if missing != nil {
 		slices.Sort(missing)
@@ -164,12 +166,12 @@ func (a *API) askNode(ctx context.Context, s *api.Server, name string, n *otherN
 			return nodeReport{}, true
 		}
 		if a.visits != nil {
-			a.visits.learn(x.Visits)
+			a.visits.Learn(x.Visits)
 		}
 		n.noted = x.Noted
 		if len(x.Visits) < visitsAtOnce {
 			x.Notes = append(x.Notes, x.Losses...)
-			a.values.recall(x.Alarms)
+			a.values.RecallAlarms(x.Alarms)
 			return x, false
 		}
 	}

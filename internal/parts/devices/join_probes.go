@@ -9,6 +9,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
+	"github.com/myelin-mqtt/myelin/internal/parts/devices/zigbee"
 	monitorpart "github.com/myelin-mqtt/myelin/internal/parts/monitor"
 )
 
@@ -135,7 +136,7 @@ func (r *roster) named(by *watcher, name string) int32 {
 		return i
 	}
 	if kind != "client" && len(r.others) > 0 {
-		short := strings.TrimSuffix(strings.TrimPrefix(name, ZigbeeDefaultBase), ZigbeeAvailabilitySuffix) // a filter without wildcards names the topic
+		short := strings.TrimSuffix(strings.TrimPrefix(name, zigbee.DefaultBase), zigbee.AvailabilitySuffix) // a filter without wildcards names the topic
 		if i, ok := r.others["zigbee:"+short]; ok {
 			return i
 		}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/core/cause"
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
+	"github.com/myelin-mqtt/myelin/internal/parts/devices/visits"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
@@ -21,7 +22,7 @@ func (r *roster) addRefusals(refusals []judge.Finding, clients map[string]int32)
 	}
 	for _, f := range refusals {
 		isOneOfMany := f.Count == 1 && usedOnce[origin{f.User, cause.Host(f.Address)}] > 1
-		keepsID := f.ClientID != "" && !VisitsIsAssigned(f.ClientID) && !isOneOfMany
+		keepsID := f.ClientID != "" && !visits.IsAssigned(f.ClientID) && !isOneOfMany
 		i := r.refusedDevice(&f, clients[f.ClientID])
 		if i < 0 || (keepsID && r.all[i].hadOtherClientSince(&f)) {
 			r.strangers = append(r.strangers, f)

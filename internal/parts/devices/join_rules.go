@@ -71,7 +71,7 @@ func (a *API) addMatches(ctx context.Context, r *roster, b *broker.Broker) {
 func (a *API) isUnheardAlarm(rule monitor.StoredProbe, m *probe.Match) bool {
 	value := reading.Reading{Quantity: m.Quantity(), Text: m.Value}
 	isAlarm := value.Detection() == reading.Alarm || isForAll(rule, probe.IsAlarm)
-	return isAlarm && !a.values.keeps(m.Topic)
+	return isAlarm && !a.values.Keeps(m.Topic)
 }
 
 // addMatch adds a match and its finding. A critical match takes the place of the alarm that the same value gives.

@@ -71,7 +71,7 @@ func (a *API) isOfRemovedUser(f *judge.Finding) bool {
 	if a.visits == nil || a.table.User(f.User) != nil {
 		return false
 	}
-	last := a.visits.last(f.ClientID, f.User)
+	last := a.visits.Last(f.ClientID, f.User)
 	return last != nil && last.UserID != 0
 }
 

@@ -9,25 +9,26 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/internal/core/recent"
 	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
+	"github.com/myelin-mqtt/myelin/internal/parts/devices/visits"
 )
 
 func TestSleepersThatWakeTogetherAreNoOutage(t *testing.T) {
 	for rest, wantOutage := range map[time.Duration]bool{10 * time.Minute: false, 2 * time.Minute: true} {
 		r := &roster{at: time.Now(), users: map[string]int32{}}
-		j := clientJoin{roster: r, several: map[string][]int32{}, visits: map[int32]*visit{}}
-		s := newVisits(nil, 100)
+		j := clientJoin{roster: r, several: map[string][]int32{}, visits: map[int32]*visits.Visit{}}
+		s := visits.NewTable(nil, 100)
 		for i := range 12 {
 			for _, ago := range []time.Duration{2*time.Minute + rest, 2 * time.Minute} {
 				x := snapshot.Visit{ClientID: fmt.Sprint("sensor", i), Began: r.at.Add(-ago)}
-				s.note(x)
+				s.Note(x)
 				x.Ended = x.Began.Add(95 * time.Second)
 				x.Silence = 90 * time.Second
 				x.Reason = cause.ReasonKeepAlive
 				x.Published = true
-				s.note(x)
+				s.Note(x)
 			}
 		}
-		for _, v := range s.copy() {
+		for _, v := range s.Copy() {
 			j.addVisit(v)
 		}
 		r.applyVerdicts()

@@ -4,10 +4,13 @@ import (
 	"context"
 	"maps"
 	"slices"
+
+	"github.com/myelin-mqtt/myelin/internal/parts/devices/visits"
+	"github.com/myelin-mqtt/myelin/internal/parts/devices/zigbee"
 )
 
 // addZigbee adds the devices of each zigbee2mqtt gateway. gateways holds each gateway's last connection, by base topic.
-func (a *API) addZigbee(ctx context.Context, r *roster, gateways map[string]*visit) {
+func (a *API) addZigbee(ctx context.Context, r *roster, gateways map[string]*visits.Visit) {
 	r.networks = a.values.Networks(ctx, slices.Sorted(maps.Keys(gateways)))
 	for _, n := range r.networks { // the default base topic is last, and takes a user that no other has taken
 		of := r.gatewayOfNetwork(&n, gateways[n.Base])
@@ -37,7 +40,7 @@ type networkGateway struct {
 }
 
 // gatewayOfNetwork finds the gateway of a network. last is its most recent connection, or nil.
-func (r *roster) gatewayOfNetwork(n *ZigbeeNetwork, last *visit) networkGateway {
+func (r *roster) gatewayOfNetwork(n *zigbee.Network, last *visits.Visit) networkGateway {
 	g := networkGateway{index: r.parentOfNetwork(n.Base, last), reachable: true}
 	if g.index >= 0 {
 		g.isParent = true
@@ -69,13 +72,13 @@ func (r *roster) gatewayOfNetwork(n *ZigbeeNetwork, last *visit) networkGateway 
 }
 
 // addNetwork adds the devices of one zigbee2mqtt gateway.
-func (r *roster) addNetwork(n *ZigbeeNetwork, of networkGateway) {
+func (r *roster) addNetwork(n *zigbee.Network, of networkGateway) {
 	if of.isParent {
 		r.all[of.index].more().gateway = n.Base
 	}
 	for _, d := range n.Devices {
 		e := entry{name: d.Name, source: fromZigbee, rare: &rare{topic: n.Base + d.Name}}
-		if n.Base != ZigbeeDefaultBase { // two networks may have the same names
+		if n.Base != zigbee.DefaultBase { // two networks may have the same names
 			e.name = e.rare.topic
 		}
 		if _, twice := r.others[e.id()]; twice {
@@ -106,7 +109,7 @@ func (r *roster) addNetwork(n *ZigbeeNetwork, of networkGateway) {
 // parentOfNetwork returns the index of the device below which a network is listed, or -1. last is the most recent
 // connection of its gateway, or nil; its client identifier is used to find the device. If that fails and base is the
 // default base topic, a stored user of the kind zigbee2mqtt is chosen instead.
-func (r *roster) parentOfNetwork(base string, last *visit) int32 {
+func (r *roster) parentOfNetwork(base string, last *visits.Visit) int32 {
 	found := int32(-1)
 	for i := range r.all {
 		e := &r.all[i]
@@ -117,7 +120,7 @@ func (r *roster) parentOfNetwork(base string, last *visit) int32 {
 		if last != nil && e.ID == last.Client {
 			return int32(i)
 		}
-		isFallback := base == ZigbeeDefaultBase && e.user != nil && e.user.Kind == "zigbee2mqtt"
+		isFallback := base == zigbee.DefaultBase && e.user != nil && e.user.Kind == "zigbee2mqtt"
 		if isFallback && (found < 0 || e.Connected) {
 			found = int32(i)
 		}
@@ -126,7 +129,7 @@ func (r *roster) parentOfNetwork(base string, last *visit) int32 {
 }
 
 // definition returns zigbee2mqtt's description of the device's model, or nil if it is not a Zigbee device.
-func (e *entry) definition() *ZigbeeDefinition {
+func (e *entry) definition() *zigbee.Definition {
 	if e.rare == nil {
 		return nil
 	}

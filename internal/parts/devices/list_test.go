@@ -11,6 +11,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/access/identity"
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/internal/parts/devices/visits"
 )
 
 // fleet returns devices of which every tenth is in the north, and went offline an hour ago. Some others left before.
@@ -120,10 +122,10 @@ func TestDevicesThatSleepAreNoOutage(t *testing.T) {
 func TestShortVisitsAreNoOutage(t *testing.T) {
 	for connected, wantOutage := range map[time.Duration]bool{time.Second: false, time.Hour: true} {
 		r := &roster{at: time.Now(), users: map[string]int32{}}
-		j := clientJoin{roster: r, several: map[string][]int32{}, visits: map[int32]*visit{}}
+		j := clientJoin{roster: r, several: map[string][]int32{}, visits: map[int32]*visits.Visit{}}
 		for i := range 20 {
 			left := r.at.Add(time.Duration(-3*i) * time.Second)
-			j.addVisit(&visit{
+			j.addVisit(&visits.Visit{
 				Client: fmt.Sprint("sensor", i), Began: left.Add(-connected).UnixMilli(), Ended: left.UnixMilli(),
 				Cause: "disconnected", Steady: true,
 			})
@@ -192,13 +194,13 @@ func TestClientsOfAUser(t *testing.T) {
 		"client:c c, client:d d, user:u": {{"c", day, 2 * m}, {"d", day, m}},
 	} {
 		r := &roster{at: time.Now(), users: map[string]int32{}}
-		j := clientJoin{roster: r, table: tableOf(t, "u"), several: map[string][]int32{}, visits: map[int32]*visit{}}
+		j := clientJoin{roster: r, table: tableOf(t, "u"), several: map[string][]int32{}, visits: map[int32]*visits.Visit{}}
 		for _, c := range clients {
 			began := r.at.Add(-c.began)
 			if c.left == 0 {
 				j.addSession(&snapshot.Client{ID: c.id, User: "u", Connected: true, Since: began.Unix()}, nil)
 			} else {
-				j.addVisit(&visit{Client: c.id, User: "u", Began: began.UnixMilli(), Ended: r.at.Add(-c.left).UnixMilli(), Steady: true})
+				j.addVisit(&visits.Visit{Client: c.id, User: "u", Began: began.UnixMilli(), Ended: r.at.Add(-c.left).UnixMilli(), Steady: true})
 			}
 		}
 		j.settle("u", j.several["u"])
@@ -212,4 +214,18 @@ func TestClientsOfAUser(t *testing.T) {
 			t.Errorf("got %q, want %s", got, want)
 		}
 	}
+}
+
+// tableOf returns a table with users of the role meter.
+func tableOf(t testing.TB, names ...string) *identity.Table {
+	table := identity.NewTable()
+	var records []store.Record
+	for _, name := range names {
+		u := identity.User{Name: name, Profile: &identity.Profile{Roles: []string{"meter"}}}
+		records = append(records, store.Record{Key: identity.UserKey(name), Value: u.Value(), Version: 1})
+	}
+	if _, err := table.Apply(records); err != nil {
+		t.Fatal(err)
+	}
+	return table
 }

@@ -8,6 +8,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/forward"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
+	"github.com/myelin-mqtt/myelin/internal/parts/devices/feed"
+	"github.com/myelin-mqtt/myelin/internal/parts/devices/visits"
 	"github.com/myelin-mqtt/myelin/internal/parts/history"
 	"github.com/myelin-mqtt/myelin/internal/parts/users"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
@@ -50,7 +52,7 @@ func newService(h *part.Host) part.Service {
 	s := &service{Host: h}
 	return part.Service{
 		Name: "the list of devices", Start: s.start, Extend: s.extend, Metrics: s.metrics,
-		Reloaded: func(c config.Config) { s.values.reloaded(config.Of[history.Settings](c)) },
+		Reloaded: func(c config.Config) { s.values.Reloaded(config.Of[history.Settings](c)) },
 	}
 }
 
@@ -73,7 +75,7 @@ func (s *service) start(context.Context) (stop func(), err error) {
 	}
 	s.started = time.Now()
 	var stopVisits func()
-	s.visits, stopVisits = VisitsStart(s.Broker, s.table, dir, s.Log)
+	s.visits, stopVisits = visits.Start(s.Broker, s.table, dir, s.Log)
 	stopFeed := s.startFeed()
 	return func() {
 		stopFeed()
@@ -86,7 +88,7 @@ func (s *service) startFeed() (stop func()) {
 	o := s.feedOptions(s.Broker)
 	o.Log = s.Log
 	o.MayPublish = s.rulesAllow
-	s.values = FeedNew(o)
+	s.values = feed.New(o)
 	if s.history.Store == nil {
 		return func() {}
 	}
@@ -94,7 +96,7 @@ func (s *service) startFeed() (stop func()) {
 	return s.values.Start(s.history.Store, queue, config.Of[history.Settings](s.Started), s.Started.Data)
 }
 
-// rulesAllow implements FeedOptions.MayPublish.
+// rulesAllow implements feed.Options.MayPublish.
 func (s *service) rulesAllow(who current.Sender, topic string) bool {
 	q := acl.Query{User: who.User, Client: who.Client, Publish: true, Topic: topic}
 	var grant any

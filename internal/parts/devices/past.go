@@ -13,6 +13,7 @@ import (
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
 	"github.com/myelin-mqtt/myelin/internal/observe/declared"
+	"github.com/myelin-mqtt/myelin/internal/parts/devices/zigbee"
 )
 
 // The timeouts for reading the history. After a timeout, the answer uses what was read, and may be marked as
@@ -100,7 +101,7 @@ func (x *subject) addPresence(to *recorder.Senders) (key string) {
 	case fromClient:
 		key = store.PresenceTopic(x.name)
 	case fromZigbee:
-		key = x.topic + ZigbeeAvailabilitySuffix
+		key = x.topic + zigbee.AvailabilitySuffix
 	default:
 		return ""
 	}

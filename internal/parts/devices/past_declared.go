@@ -9,6 +9,7 @@ import (
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
 	"github.com/myelin-mqtt/myelin/internal/observe/declared"
+	"github.com/myelin-mqtt/myelin/internal/parts/devices/feed"
 )
 
 // stateChanges has the changes of the values that say whether declared devices are online, by field. The newest change
@@ -31,7 +32,7 @@ func (a *API) traceDeclared(ctx context.Context, h *recorder.Store, some []*subj
 	for field, v := range a.values.Declared(func(field string) bool { return fields[field] }) {
 		changes[field] = []current.Value{*v}
 	}
-	if err := changes.readEarlier(ctx, h, a.values.index(), from); err != nil {
+	if err := changes.readEarlier(ctx, h, a.values.Index(), from); err != nil {
 		return err
 	}
 	for _, x := range some {
@@ -55,7 +56,7 @@ func (c stateChanges) readEarlier(ctx context.Context, h *recorder.Store, index 
 	}
 	hasRoom := func(field string) bool { return c[field] != nil && len(c[field]) < maxStateChanges }
 	return h.ReadBack(ctx, recorder.Period{From: from.Add(-latestWithin)}, of, func(m *recorder.Record) bool {
-		for _, r := range index.Read(new(messageOf(m)), senders[m.Topic], hasRoom) {
+		for _, r := range index.Read(new(feed.MessageOf(m)), senders[m.Topic], hasRoom) {
 			switch oldest := &c[r.Field][len(c[r.Field])-1]; {
 			case m.Time().After(oldest.Changed):
 			case oldest.Text == r.Text:

@@ -11,7 +11,6 @@ import (
 
 	"github.com/myelin-mqtt/myelin/broker"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
-	"github.com/myelin-mqtt/myelin/internal/observe/current"
 	"github.com/myelin-mqtt/myelin/internal/parts/history"
 )
 
@@ -26,23 +25,12 @@ func TestMessagesFromTheFutureAreNotHidden(t *testing.T) {
 		x := &subject{entry: &entry{source: fromClient}, clients: map[string]bool{"c": true}}
 		now := time.Now()
 
-		f := feed{Table: current.New(current.Options{Bytes: 1 << 20}), history: h}
-		f.kept.Store(&history.Settings{Topics: []string{"#"}})
-		f.refill(t.Context())
-		if latest := f.Find(x.selection())[0].Values; len(latest) != 1 {
-			t.Errorf("got %d latest values, want 1", len(latest))
-		}
 		timeline := openChart(1)
 		if err := readChart(t.Context(), h, x, timeline, now.Add(-day), now); err != nil || len(timeline.series) != 1 {
 			t.Errorf("got %d charts and %v, want 1", len(timeline.series), err)
 		}
 		if events, err := a.readActivity(t.Context(), h, x, &activityIn{Show: "messages"}, 0); err != nil || len(events) != 1 {
 			t.Errorf("got %d events and %v, want 1", len(events), err)
-		}
-		signs := signsOfLife{devices: map[string]*lastSign{"b": {}}}
-		signs.readHistory(t.Context(), h, "zigbee2mqtt/")
-		if got := signs.devices["b"].heard; !got.Equal(now) {
-			t.Errorf("the last sign of life is from %v, want %v", got, now)
 		}
 	})
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
 	"github.com/myelin-mqtt/myelin/internal/observe/declared"
+	"github.com/myelin-mqtt/myelin/internal/parts/devices/zigbee"
 	monitorpart "github.com/myelin-mqtt/myelin/internal/parts/monitor"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/topic"
@@ -91,7 +92,7 @@ func (e *entry) gatewayBase() string {
 	case e.asGateway() != nil && e.asGateway().base != "":
 		return e.asGateway().base
 	case e.source == fromUser && e.user.Kind == "zigbee2mqtt":
-		return ZigbeeDefaultBase
+		return zigbee.DefaultBase
 	}
 	return ""
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/dial"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
 	"github.com/myelin-mqtt/myelin/internal/monitor/alert"
+	"github.com/myelin-mqtt/myelin/internal/parts/devices/visits"
 	monitorpart "github.com/myelin-mqtt/myelin/internal/parts/monitor"
 	"github.com/myelin-mqtt/myelin/internal/server/accounts"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
@@ -111,7 +112,7 @@ func startRuledHome(t *testing.T) *ruledHome {
 func (h *ruledHome) start() {
 	quiet := slog.New(slog.DiscardHandler)
 	h.listener = simulated.Listen()
-	h.api = &API{table: h.users, visits: newVisits(h.users, 1000), started: time.Now()}
+	h.api = &API{table: h.users, visits: visits.NewTable(h.users, 1000), started: time.Now()}
 	options := broker.Options{
 		IO: "goroutine", Loops: 1, Listeners: []broker.Listener{{URL: "tcp://127.0.0.1:0", Open: withPort{h.listener}}}, SysInterval: -1,
 		MaxMemory: -1, Logger: quiet, DataDir: filepath.Join(h.dir, "data"),
@@ -123,7 +124,7 @@ func (h *ruledHome) start() {
 	hidden.Get(&options).UseCatalog = func(c store.Catalog) error { return list.Probes.Follow(c, nil, quiet) }
 	b, err := broker.New(options)
 	h.check(err)
-	hidden.Get(b).WatchVisits(h.api.visits.note)
+	hidden.Get(b).WatchVisits(h.api.visits.Note)
 	stopBroker := background.Start(context.Background(), func(ctx context.Context) { _ = b.Serve(ctx) })
 	synctest.Wait()
 

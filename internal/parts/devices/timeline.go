@@ -73,7 +73,7 @@ func (a *API) timeline(request context.Context, s *api.Server, in *timelineIn) (
 		}
 		t.Values = append(rest, c.finish()...)
 	}
-	t.Incomplete = cmp.Or(a.values.doubt(), found.incomplete, t.Incomplete, a.unreadDeclaration(x, t.Values))
+	t.Incomplete = cmp.Or(a.values.Doubt(), found.incomplete, t.Incomplete, a.unreadDeclaration(x, t.Values))
 	t.Values = e.ranked(t.Values)
 	t.Total = len(t.Values)
 	if !in.All {

@@ -15,6 +15,8 @@ import (
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
 	"github.com/myelin-mqtt/myelin/internal/observe/declared"
+	"github.com/myelin-mqtt/myelin/internal/parts/devices/feed"
+	"github.com/myelin-mqtt/myelin/internal/parts/devices/zigbee"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
@@ -128,7 +130,7 @@ func (c *chart) add(m *recorder.Record) {
 	}
 	filter := reading.FilterOf(m.Topic)
 	isCharted := func(field string) bool { return c.series[reading.Quantity{Filter: filter, Field: field}] != nil }
-	for _, r := range c.of.readDeclared(messageOf(m), isCharted) {
+	for _, r := range c.of.readDeclared(feed.MessageOf(m), isCharted) {
 		number, _ := strconv.ParseFloat(r.Text, 64) // only a numeric series uses it
 		c.addValue(&reading.Value{Quantity: r.Quantity, Text: r.Text, Number: number, Numeric: r.Numeric}, m)
 	}
@@ -225,7 +227,7 @@ func (s *DeviceSeries) thinInterval() {
 func (r *roster) valueSubject(e *entry, topic string) *subject {
 	x := r.subject(e)
 	if e.rare != nil && e.rare.gateway != "" {
-		x.topic = e.rare.gateway + ZigbeeStateTopic
+		x.topic = e.rare.gateway + zigbee.StateTopic
 	} else if e.source == fromProbe && !e.isAtOtherBroker() {
 		x.topic = topic
 	}
@@ -257,7 +259,7 @@ func (a *API) findValues(x *subject) shown {
 	if a.recorded() == nil {
 		a.follow(x)
 	}
-	a.values.readRetained()
+	a.values.ReadRetained()
 	return a.shownValues(x)[0]
 }
 

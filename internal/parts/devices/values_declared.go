@@ -26,7 +26,7 @@ func (a *API) shownValues(some ...*subject) []shown {
 	}
 	values := a.values.DeclaredValues()
 	all := make([]shown, len(some))
-	for i, found := range a.values.find(wanted...) {
+	for i, found := range a.values.FindValues(wanted...) {
 		x := some[i]
 		all[i] = shown{x.combine(found.Values, values), found.Incomplete}
 		a.setStaleTimes(x, all[i].series)

@@ -8,6 +8,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/base/reading"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
+	"github.com/myelin-mqtt/myelin/internal/parts/devices/zigbee"
 )
 
 // outputWords are the display words for the values of a Shelly's field `output`.
@@ -54,7 +55,7 @@ func (s *DeviceSeries) addRemark(text string) {
 }
 
 // interpret adds what is known about the values of a device behind zigbee2mqtt.
-func (s *DeviceSeries) interpret(exposed ZigbeeField) {
+func (s *DeviceSeries) interpret(exposed zigbee.Field) {
 	s.Unit = cmp.Or(s.Unit, exposed.Unit)
 	s.Low = s.mayBeLow
 	if cmp.Or(exposed.Name, s.Field) == "contact" {

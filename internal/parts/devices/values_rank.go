@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/parts/devices/zigbee"
 )
 
 // These are well-known names of values in the messages of Tasmota, Shelly and zigbee2mqtt, in lower case.
@@ -41,7 +43,7 @@ const (
 )
 
 // rankOf ranks a series that still has the name of its quantity. exposed is what zigbee2mqtt says about the field.
-func rankOf(s *DeviceSeries, exposed ZigbeeField) int {
+func rankOf(s *DeviceSeries, exposed zigbee.Field) int {
 	name := strings.ToLower(cmp.Or(exposed.Name, s.Name))
 	path := strings.Split(strings.ToLower(s.Field), ".")
 	isInPath := func(object string) bool { return slices.Contains(path, object) }
@@ -50,7 +52,7 @@ func rankOf(s *DeviceSeries, exposed ZigbeeField) int {
 		return rankOfDeclared(s)
 	case s.Alarm:
 		return rankAlarm
-	case exposed.Role == ZigbeeRoleSetting:
+	case exposed.Role == zigbee.RoleSetting:
 		return rankSetting
 	case slices.Contains(housekeepingNames, name) || slices.ContainsFunc(housekeepingObjects, isInPath):
 		return rankHousekeeping
@@ -65,7 +67,7 @@ func rankOf(s *DeviceSeries, exposed ZigbeeField) int {
 	switch i := slices.IndexFunc(mainNames, func(main string) bool { return main == name || main == withoutChannel }); {
 	case i >= 0:
 		return rankMain + i
-	case exposed.Role == ZigbeeRoleAside:
+	case exposed.Role == zigbee.RoleAside:
 		return rankSetting
 	case s.Numeric:
 		return rankNumber
@@ -78,7 +80,7 @@ func (e *entry) ranked(all []DeviceSeries) []DeviceSeries {
 	definition := e.definition()
 	for i := range all {
 		s := &all[i]
-		var exposed ZigbeeField
+		var exposed zigbee.Field
 		if definition != nil {
 			exposed = definition.Fields.Find(s.Field)
 			s.interpret(exposed)

@@ -9,10 +9,11 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/base/reading"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
+	"github.com/myelin-mqtt/myelin/internal/parts/devices/zigbee"
 )
 
 // valuesOf returns the ranked values of a device with these messages.
-func valuesOf(definition *ZigbeeDefinition, messages ...string) []DeviceSeries {
+func valuesOf(definition *zigbee.Definition, messages ...string) []DeviceSeries {
 	table := current.New(current.Options{Bytes: 1 << 20})
 	for _, m := range messages {
 		topic, payload, _ := strings.Cut(m, " ")
@@ -22,7 +23,7 @@ func valuesOf(definition *ZigbeeDefinition, messages ...string) []DeviceSeries {
 	return e.ranked(seriesOf(table.Matching(func(*current.Value) bool { return true })))
 }
 
-func definitionsOf(t *testing.T, list string) (all []ZigbeeDefinition) {
+func definitionsOf(t *testing.T, list string) (all []zigbee.Definition) {
 	if err := json.Unmarshal([]byte(list), &all); err != nil {
 		t.Fatal(err)
 	}
@@ -37,7 +38,7 @@ func openChart(step int64) *chart {
 
 // showsInList checks the values in the row of a device. Each message is a topic, a blank and a payload. The newest
 // comes first.
-func showsInList(t *testing.T, definition *ZigbeeDefinition, want string, messages ...string) {
+func showsInList(t *testing.T, definition *zigbee.Definition, want string, messages ...string) {
 	t.Helper()
 	texts := each(brief(valuesOf(definition, messages...)), func(v DeviceValue) string {
 		text := v.Name + " " + cmp.Or(v.Meaning, v.Value+v.Unit)
@@ -85,7 +86,7 @@ func TestUnitsAreOnlyThoseThatAreStated(t *testing.T) {
 }
 
 func TestDoorsAndBatteries(t *testing.T) {
-	definition := new(ZigbeeDefinition)
+	definition := new(zigbee.Definition)
 	showsInList(t, definition, "contact closed, battery 100", `z/door {"battery":100,"contact":true,"device_temperature":21,"voltage":3025}`)
 	showsInList(t, definition, "contact open, battery_low true low", `z/door {"battery_low":true,"contact":false}`)
 	showsInList(t, nil, "contact true", `door {"contact":true}`)
@@ -128,7 +129,7 @@ func TestEqualNamesStayApart(t *testing.T) {
 }
 
 func TestAlarmsComeFirst(t *testing.T) {
-	definition := new(ZigbeeDefinition)
+	definition := new(zigbee.Definition)
 	showsInList(t, definition, "water_leak true alarm, smoke false, contact closed", `z/a {"contact":true,"smoke":false,"water_leak":true}`)
 	showsInList(t, definition, "carbon_monoxide true alarm, gas true alarm, smoke true alarm",
 		`z/a {"battery":1,"carbon_monoxide":true,"gas":true,"smoke":true}`)

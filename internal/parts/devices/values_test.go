@@ -43,7 +43,7 @@ func TestAReplacedSensorSortsBehindItsSuccessor(t *testing.T) {
 			h.publish(h.connect("attic", ""), topic, payload, true)
 			time.Sleep(10 * time.Second)
 		}
-		h.api.visits.watch("attic")
+		h.api.visits.Watch("attic")
 		send("attic/a", `{"smoke":false,"temperature":21,"humidity":40,"battery_low":true}`)
 		h.mustStore(watchIn{Device: "attic", Value: "humidity", Above: "30"})
 		const successor = `{"smoke":"OFF","temperature":-19,"humidity":10,"battery_low":"OFF"}`

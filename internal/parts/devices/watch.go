@@ -30,7 +30,7 @@ func (a *API) answerMonitor(server func() *api.Server) {
 		return a.sight(ctx, server(), id, limit)
 	}
 	a.monitor.DeviceAt = func(ctx context.Context, m *probe.Match) (id, label string) { return a.identify(ctx, server(), m) }
-	a.monitor.Values = func(covers func(*reading.Reading) bool) ([]probe.Known, bool) { return a.values.forRule(covers) }
+	a.monitor.Values = func(covers func(*reading.Reading) bool) ([]probe.Known, bool) { return a.values.ForRule(covers) }
 	a.monitor.ForgetAlarm = a.forgetAlarm
 	a.monitor.Declarations = a.values.DeclarationsForRules()
 	a.monitor.Complete = func(ctx context.Context, p *monitor.StoredProbe) error { return a.complete(ctx, server(), p) }
@@ -41,7 +41,7 @@ func (a *API) answerMonitor(server func() *api.Server) {
 func (a *API) sight(ctx context.Context, s *api.Server, id string, limit time.Duration) (probe.Sighting, error) {
 	kind, name, _ := strings.Cut(id, ":")
 	if kind == "client" {
-		a.visits.watch(name)
+		a.visits.Watch(name)
 	}
 	if a.isStillConnected(s, id) {
 		return probe.Sighting{Present: true}, nil
@@ -228,7 +228,7 @@ func (a *API) isStillConnected(s *api.Server, id string) bool {
 	}
 	last := stored.(login)
 	session, _ := s.Broker().Session(last.clientID)
-	return session.Connected && session.Username == last.user && last.declarations.Value() == a.values.index()
+	return session.Connected && session.Username == last.user && last.declarations.Value() == a.values.Index()
 }
 
 func (e *entry) isWatchedWithin(limit time.Duration) bool {
@@ -238,7 +238,7 @@ func (e *entry) isWatchedWithin(limit time.Duration) bool {
 // complete adds to a probe what lets it follow a rename of its device, and the name of its declared value.
 func (a *API) complete(ctx context.Context, s *api.Server, p *monitor.StoredProbe) (err error) {
 	for _, field := range p.Field {
-		if e := a.values.index().Entity(field); e != nil {
+		if e := a.values.Index().Entity(field); e != nil {
 			p.Title = e.Name
 		}
 	}

@@ -109,7 +109,7 @@ func (a *API) storeWatchOrRule(ctx context.Context, s *api.Server, in *watchIn) 
 		if in.Value != "" || in.All != "" {
 			return a.ruleFor(ctx, s, r, e, in)
 		}
-		if e.source == fromDeclaration && !a.values.hearsAny(e.declared().topics) {
+		if e.source == fromDeclaration && !a.values.HearsAny(e.declared().topics) {
 			return none, api.BadRequest("device: the broker does not follow the messages of "+fault.Quote(e.name),
 				"add its topics to history.topics, or give value and silent")
 		}

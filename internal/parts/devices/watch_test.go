@@ -14,6 +14,7 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/parts/devices/visits"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/test/need"
@@ -44,7 +45,7 @@ type virtualDevice struct {
 
 func startHome(t *testing.T) *virtualHome {
 	time.Sleep(30 * 365 * 24 * time.Hour) // a broker does not trust a wall clock in the year 2000
-	h := &virtualHome{t: t, listener: simulated.Listen(), api: &API{visits: newVisits(nil, 1000), started: time.Now()}}
+	h := &virtualHome{t: t, listener: simulated.Listen(), api: &API{visits: visits.NewTable(nil, 1000), started: time.Now()}}
 	quiet := slog.New(slog.DiscardHandler)
 	listeners := []broker.Listener{{URL: "tcp://127.0.0.1:0", Open: h.listener}}
 	b, err := broker.New(broker.Options{
@@ -53,7 +54,7 @@ func startHome(t *testing.T) *virtualHome {
 	if err != nil {
 		t.Fatal(err)
 	}
-	hidden.Get(b).WatchVisits(h.api.visits.note)
+	hidden.Get(b).WatchVisits(h.api.visits.Note)
 	h.server = api.New(api.Options{Broker: b, Logger: quiet}, h.api.Extend)
 	ended := make(chan error, 1)
 	go func() { ended <- b.Serve(t.Context()) }()

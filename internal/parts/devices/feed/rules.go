@@ -1,0 +1,141 @@
+package feed
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/reading"
+	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/observe/current"
+	"github.com/myelin-mqtt/myelin/internal/observe/declared"
+	"github.com/myelin-mqtt/myelin/internal/parts/devices/zigbee"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// ruleDeclarations implements probe.Declarations. A rule does not know who has sent a message, so the last sender on
+// the topic stands in.
+type ruleDeclarations struct{ values *Feed }
+
+// DeclarationsForRules returns the declarations as rules need them.
+func (f *Feed) DeclarationsForRules() probe.Declarations { return ruleDeclarations{f} }
+
+func (a ruleDeclarations) Read(topic string, payload []byte, wants func(field string) bool) []reading.Reading {
+	f := a.values
+	if len(f.Index().On(topic)) == 0 || recorder.Hides(&packet.Message{Topic: topic, Payload: payload}, "", f.settings().Except) {
+		return nil
+	}
+	return f.Index().Read(&current.Message{Topic: topic, Payload: payload, Millis: time.Now().UnixMilli()}, f.SenderAt(topic), wants)
+}
+
+func (a ruleDeclarations) Replaces(r *reading.Reading) bool {
+	return a.values.Index().Replacing(r, a.values.SenderAt(r.Topic)) != nil
+}
+
+func (a ruleDeclarations) ListedName(topic string) string {
+	if !a.values.isZigbee(topic) {
+		return ""
+	}
+	return strings.TrimPrefix(topic, zigbee.DefaultBase)
+}
+
+func (a ruleDeclarations) Began() time.Time {
+	d := a.values.declarations
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return time.UnixMilli(d.period.Began)
+}
+
+func (a ruleDeclarations) TopicOf(field string) string {
+	if e := a.values.Index().Entity(field); e != nil {
+		return e.Topic
+	}
+	return ""
+}
+
+func (a ruleDeclarations) PayloadField(key, topic string) string {
+	return a.values.Index().PayloadField(key, topic)
+}
+
+func (a ruleDeclarations) Meaning(field, text string) string {
+	if e := a.values.Index().Entity(field); e != nil {
+		return e.Meaning(text)
+	}
+	return ""
+}
+
+func (a ruleDeclarations) TextAt(field, text string, sent, now time.Time) (_ string, since time.Time) {
+	if e := a.values.Index().Entity(field); e != nil {
+		return e.TextAt(text, sent, now)
+	}
+	return text, sent
+}
+
+func (a ruleDeclarations) Known(after uint64, wants func(field string) bool) (all []probe.Known, revision uint64) {
+	f := a.values
+	if !f.filled.Load() {
+		return nil, 0
+	}
+	f.ReadRetained()
+	f.catchUp()
+	revision = 1 + f.declarations.edition.Load()
+	if revision == after {
+		return nil, revision
+	}
+	for _, v := range f.Declared(wants) {
+		// Without a history, the rule itself may have heard a newer value.
+		if v.Source != current.Imported && (f.Keeps(v.Topic) || after == 0) {
+			onlyRetained := v.Source == current.Retained && f.Keeps(v.Topic)
+			all = append(all, probe.Known{Reading: f.presentReading(v), At: v.At, OnlyRetained: onlyRetained})
+		}
+	}
+	return all, revision
+}
+
+func (a ruleDeclarations) UnreadDetectors() (all []reading.Reading) {
+	x := a.values.Index()
+	for _, d := range x.Devices {
+		for _, e := range d.Entities {
+			if e.UnreadHazard() != "" && x.IsEntitled(e) && !a.values.isZigbee(e.Topic) && !a.isGuessed(e) {
+				all = append(all, reading.Reading{Topic: e.Topic, Title: e.Name, Device: d.Name})
+			}
+		}
+	}
+	return all
+}
+
+// isGuessed reports whether the messages of an unread detector tell of its hazard without the template.
+func (a ruleDeclarations) isGuessed(e *declared.Entity) bool {
+	return slices.ContainsFunc(a.values.Find(current.Selection{Topic: e.Topic})[0].Values, func(v current.Value) bool {
+		return !reading.IsDeclared(v.Field) && v.Detection() != reading.NoDetector && v.Hazard() == e.UnreadHazard()
+	})
+}
+
+// presentReading returns a value as a rule must start from it: off, if it has turned off by itself.
+func (f *Feed) presentReading(v *current.Value) reading.Reading {
+	r := v.Reading
+	if e := f.Index().Entity(v.Field); e != nil {
+		r.Text, _ = e.TextAt(v.Text, v.At, time.Now())
+	}
+	return r
+}
+
+// ForRule returns the current values on the topics that a rule covers. ready is false while the table is refilled.
+func (f *Feed) ForRule(covers func(*reading.Reading) bool) (all []probe.Known, ready bool) {
+	if !f.filled.Load() {
+		return nil, false
+	}
+	f.ReadRetained()
+	for _, v := range f.Matching(func(v *current.Value) bool { return v.Source != current.Retained && covers(&v.Reading) }) {
+		switch {
+		case v.Source == current.Imported:
+			if f.isStillImported(v.Topic) {
+				all = append(all, probe.Known{Reading: v.Reading, At: v.At, Imported: true})
+			}
+		case !f.isOrphan(&v):
+			all = append(all, probe.Known{Reading: f.presentReading(&v), At: v.At, MayBeOld: v.Source == current.Glimpsed})
+		}
+	}
+	return all, true
+}
