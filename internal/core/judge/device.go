@@ -48,10 +48,10 @@ func (a Attention) String() string {
 
 // Facts are what is known of a device. Times are in Unix seconds, and 0 if they are unknown.
 type Facts struct {
-	// Told is the state reported by the device's connection, gateway or state message: Online, Offline, Never or
+	// Reported is the state reported by the device's connection, gateway or state message: Online, Offline, Never or
 	// Unknown. It is Heard for a device that is known only through a probe on its messages.
-	Told     State
-	Since    int64 // when the state in Told began
+	Reported     State
+	Since    int64 // when the state in Reported began
 	LastSeen int64 // the end of its last connection, or its last message
 
 	BehindGateway bool
@@ -85,8 +85,8 @@ type Verdict struct {
 // Device derives the state of a device from the facts. A lack of messages makes a device Silent only if its state is
 // otherwise unknown, or if a probe expects messages on a topic.
 func Device(f *Facts, now time.Time) Verdict {
-	v := Verdict{State: f.Told, Since: f.Since}
-	if f.Told == Unknown && !f.CutOff && f.LastSeen != 0 {
+	v := Verdict{State: f.Reported, Since: f.Since}
+	if f.Reported == Unknown && !f.CutOff && f.LastSeen != 0 {
 		v.State = Heard
 		v.Since = f.LastSeen
 	}
@@ -100,7 +100,7 @@ func Device(f *Facts, now time.Time) Verdict {
 	} else { // it has stopped trying
 		v.Refusal = nil
 	}
-	if f.Missed || f.GatewayDown || f.DetectorDown || (f.Overdue && f.Told != Online) {
+	if f.Missed || f.GatewayDown || f.DetectorDown || (f.Overdue && f.Reported != Online) {
 		v.addAbsence(f)
 	}
 	if len(v.Findings) > 0 {
@@ -112,7 +112,7 @@ func Device(f *Facts, now time.Time) Verdict {
 
 // addAbsence adds the finding for a device that a watch or a probe misses, or for a gateway or a detector that is down.
 func (v *Verdict) addAbsence(f *Facts) {
-	if (f.Told == Online || f.Told == Unknown) && !f.CutOff {
+	if (f.Reported == Online || f.Reported == Unknown) && !f.CutOff {
 		v.State = Silent
 		v.Since = f.LastSeen
 		if f.Missed {
@@ -137,7 +137,7 @@ func (v *Verdict) addAbsence(f *Facts) {
 func (f *Facts) Refusal() (all *Finding) {
 	for _, x := range f.Findings {
 		switch {
-		case x.Trouble != IsRefused || f.Told == Online || x.Last.Unix() < f.LastSeen:
+		case x.Trouble != IsRefused || f.Reported == Online || x.Last.Unix() < f.LastSeen:
 		case all == nil:
 			all = &x
 		case x.Last.After(all.Last):
@@ -200,7 +200,7 @@ func (v Verdict) describe(f *Facts) (state string, rest cause.Words) {
 // been present until then. It is false if the time comes from a gateway, because a gateway repeats its reports each
 // time it starts.
 func (f *Facts) Absence() (since int64, alive bool) {
-	if f.CutOff || (f.BehindGateway && f.Told == Offline) {
+	if f.CutOff || (f.BehindGateway && f.Reported == Offline) {
 		return f.Since, false
 	}
 	return f.LastSeen, true

@@ -132,7 +132,7 @@ func (r *roster) describeCause(c sharedCause, some []int32, admin bool) DeviceCa
 	}
 	probes := map[string]bool{}
 	for _, i := range some {
-		if e := &r.all[i]; e.rare.overdue || e.rare.missed { // a gateway needs no probe to be a finding
+		if e := &r.all[i]; e.details.overdue || e.details.missed { // a gateway needs no probe to be a finding
 			probes[e.probe.Probe] = true
 		}
 	}

@@ -33,7 +33,7 @@ func TestTheLimitOnCausesCutsNoHazard(t *testing.T) {
 		if i >= hazards {
 			f.Hazard = "smoke"
 		}
-		r.all[i].more().findings = []judge.Finding{f}
+		r.all[i].ensureDetails().findings = []judge.Finding{f}
 		r.all[i].applyVerdict(r.at)
 	}
 	got := each(r.summary(true).Causes, func(c DeviceCause) string { return c.Title })

@@ -32,10 +32,10 @@ func isDetectorWatch(p monitor.StoredProbe) bool {
 // hasOwnAvailability reports whether a gateway reports the availability of this device, and not just its own.
 func (r *roster) hasOwnAvailability(e *entry) bool {
 	switch {
-	case !e.isBehindGateway() || !e.rare.hasAvailability:
+	case !e.isBehindGateway() || !e.details.hasAvailability:
 		return false
 	case e.source == fromZigbee:
-		return !e.rare.isUntracked
+		return !e.details.isUntracked
 	}
 	isOwn := func(source *declared.Entity) bool { return !r.declarations.IsShared(source) }
 	links := 0
@@ -86,7 +86,7 @@ func (r *roster) markDeadDetectors(started time.Time) {
 			continue
 		}
 		if r.isReportedOffline(e, started) && r.at.Sub(timeOf(e.reported.since)) >= offlineGrace {
-			e.rare.isDeadDetector = true
+			e.details.isDeadDetector = true
 		}
 	}
 }
@@ -98,13 +98,13 @@ func (a *API) sightDetector(r *roster, e *entry, x *probe.Sighting) {
 	}
 	g := r.gatewayOf(e)
 	isUntracked := e.source == fromZigbee && !r.hasOwnAvailability(e)
-	x.Retired = isUntracked || e.rare.isGatewayRemoved || (g != nil && g.isDisabled())
+	x.Retired = isUntracked || e.details.isGatewayRemoved || (g != nil && g.isDisabled())
 	x.Present = x.Present && !x.Retired
-	isMissing := e.reported.state == judge.Offline || e.rare.hasExpired
+	isMissing := e.reported.state == judge.Offline || e.details.hasExpired
 	isKnown := x.Present || (isMissing && r.hasWorkingGateway(e, a.started))
 	x.Paused = x.Paused || !isKnown
 	x.BrokerStart = r.reportingSince(e, a.started)
-	x.OnlySilent = e.rare.hasExpired
+	x.OnlySilent = e.details.hasExpired
 	if x.Paused && e.reported.state != judge.Unknown { // its "offline" may be the gateway's, so the watch must not remember it
 		x.Availability = nil
 	}
@@ -115,6 +115,6 @@ func (a *API) sightDetector(r *roster, e *entry, x *probe.Sighting) {
 func (r *roster) hasLeftNetwork(p monitor.StoredProbe) bool {
 	return !p.WatchesDeclared() && slices.ContainsFunc(r.gateways, func(i int32) bool {
 		g := &r.all[i]
-		return g.Connected && g.asGateway().base != "" && strings.HasPrefix(p.Subscribe, g.asGateway().base)
+		return g.Connected && g.asGateway().zigbeeBase != "" && strings.HasPrefix(p.Subscribe, g.asGateway().zigbeeBase)
 	})
 }

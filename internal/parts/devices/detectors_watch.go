@@ -51,7 +51,7 @@ func (a *API) detectorsInUse(r *roster) (all []detector) {
 	for _, i := range slices.Sorted(maps.Keys(topics)) {
 		e := &r.all[i]
 		g := r.gatewayOf(e)
-		if e.isDisabled() || (g != nil && g.isDisabled()) || (e.rare != nil && e.rare.isGatewayRemoved) {
+		if e.isDisabled() || (g != nil && g.isDisabled()) || (e.details != nil && e.details.isGatewayRemoved) {
 			continue
 		}
 		d := detector{entry: e, topics: topics[i], canWatch: a.reportsDeath(r, e)}
@@ -75,7 +75,7 @@ func (a *API) detectorTopics(r *roster) map[int32][]string {
 	}
 	for _, i := range known {
 		e := &r.all[i]
-		topics[i] = []string{e.rare.topic}
+		topics[i] = []string{e.details.topic}
 		if e.source != fromZigbee {
 			topics[i] = each(e.declared().entities, func(x *declared.Entity) string { return x.Topic })
 		}
@@ -146,7 +146,7 @@ func (a *API) detectorWatch(r *roster, e *entry) monitor.StoredProbe {
 	w := a.watchOf(r, e)
 	p := monitor.StoredProbe{
 		Name: w.Name, Kind: "online", Interval: watchInterval, Subscribe: w.Subscribe, Silent: detectorLimit, Device: w.Device,
-		Address: e.rare.address,
+		Address: e.details.address,
 	}
 	if p.WatchesDeclared() {
 		p.Field = []string{probe.AnyField}

@@ -137,11 +137,11 @@ func (a *API) update(b *broker.Broker, r *roster, e *entry) *entry {
 	default:
 		return &now
 	}
-	if e.rare != nil { // the other facts are outdated
-		now.rare = &rare{children: e.rare.children, gateway: e.rare.gateway, matches: e.rare.matches, findings: e.rare.findings}
-		now.rare.declared = e.rare.declared
+	if e.details != nil { // the other facts are outdated
+		now.details = &details{children: e.details.children, baseOfChildren: e.details.baseOfChildren, matches: e.details.matches, findings: e.details.findings}
+		now.details.declared = e.details.declared
 		if g := e.asGateway(); g != nil {
-			now.rare.asGateway = &gateway{base: g.base, detectors: g.detectors}
+			now.details.asGateway = &gateway{zigbeeBase: g.zigbeeBase, detectors: g.detectors}
 		}
 	}
 	now.applyVerdict(time.Now())

@@ -60,8 +60,8 @@ func (a *API) removalOf(d *DeviceDetail, r *roster, e *entry) (all removal) {
 	case e.source != fromUser:
 		all.say("Turn it off, or it returns.")
 	}
-	if g := e.asGateway(); g != nil && g.base != "" {
-		all.run("Delete its list of devices.", clearCommand(g.base+zigbee.ListTopic))
+	if g := e.asGateway(); g != nil && g.zigbeeBase != "" {
+		all.run("Delete its list of devices.", clearCommand(g.zigbeeBase+zigbee.ListTopic))
 	}
 	var discovery []string
 	for _, x := range removed {
@@ -161,8 +161,8 @@ func (a *API) ownTopics(r *roster, some []*entry, heardOn string) (topics []stri
 		if e.declared() != nil {
 			topics = append(topics, e.declared().topics...)
 		}
-		if e.source == fromZigbee && e.rare.hasAvailability {
-			topics = append(topics, e.rare.topic+zigbee.AvailabilitySuffix)
+		if e.source == fromZigbee && e.details.hasAvailability {
+			topics = append(topics, e.details.topic+zigbee.AvailabilitySuffix)
 		}
 	}
 	for _, found := range a.values.FindValues(wanted...) {

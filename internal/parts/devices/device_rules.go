@@ -142,7 +142,7 @@ func (e *entry) isInNetworkOf(p monitor.StoredProbe) bool {
 	if base := e.gatewayBase(); base != "" {
 		return slices.Contains(p.Field, probe.AnyField) && topic.Match(p.Subscribe, base+"any/device")
 	}
-	return e.isDetector() && isForAll(p, probe.IsAlarm) && topic.Match(p.Subscribe, e.rare.topic)
+	return e.isDetector() && isForAll(p, probe.IsAlarm) && topic.Match(p.Subscribe, e.details.topic)
 }
 
 // offersRulesForAll reports whether the page of the device has the switches for all detectors and batteries.

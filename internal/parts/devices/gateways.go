@@ -16,9 +16,9 @@ const (
 
 // gateway describes a client that needs attention while it is offline: zigbee2mqtt, or one that sends for detectors.
 type gateway struct {
-	base      string  // the base topic of zigbee2mqtt, or ""
-	detectors []int32 // behind it
-	isDown    bool    // it has been offline for offlineGrace
+	zigbeeBase string  // the base topic of zigbee2mqtt, or ""
+	detectors  []int32 // behind it
+	isDown     bool    // it has been offline for offlineGrace
 
 	isUnavailable  bool  // it is connected, but its shared availability makes its devices offline
 	availableSince int64 // when its shared availability last turned online, or 0
@@ -26,10 +26,10 @@ type gateway struct {
 
 // asGateway returns nil for any other device.
 func (e *entry) asGateway() *gateway {
-	if e.rare == nil {
+	if e.details == nil {
 		return nil
 	}
-	return e.rare.asGateway
+	return e.details.asGateway
 }
 
 // gatewayOf returns the listed gateway of a device, or nil.
@@ -39,15 +39,15 @@ func (r *roster) gatewayOf(e *entry) *entry {
 		return nil
 	case e.parent != 0:
 		return &r.all[e.parent-1]
-	case e.rare.gatewayClient != 0:
-		return &r.all[e.rare.gatewayClient-1]
+	case e.details.gatewayClient != 0:
+		return &r.all[e.details.gatewayClient-1]
 	}
 	return nil
 }
 
 // ensureGateway makes device i a gateway.
 func (r *roster) ensureGateway(i int32) *gateway {
-	x := r.all[i].more()
+	x := r.all[i].ensureDetails()
 	if x.asGateway == nil {
 		x.asGateway = new(gateway)
 		r.gateways = append(r.gateways, i)
@@ -70,7 +70,7 @@ func (r *roster) markDownGateways(started time.Time) {
 // connection shows that, or a watch that allows it to stay away for a day.
 func (e *entry) connectsForEachRun() bool {
 	mayStayAway := e.probe != nil && e.probe.device != "" && e.probe.limit >= runLimit
-	return e.asGateway().base == "" && (e.sleeps || mayStayAway)
+	return e.asGateway().zigbeeBase == "" && (e.sleeps || mayStayAway)
 }
 
 func (e *entry) isDisabled() bool { return e.user != nil && e.user.Disabled && !e.Connected }
@@ -84,17 +84,17 @@ func (r *roster) lastingAddresses(e *entry) []string {
 	g := e.asGateway()
 	switch {
 	case e.isBehindGateway():
-		return []string{e.rare.address}
+		return []string{e.details.address}
 	case g == nil || (e.source != fromClient && e.source != fromUser):
 		return nil
-	case e.source == fromUser && g.base != "": // it is listed as a client while it shares its user
-		return []string{"gateway " + e.id(), gatewayOfPrefix + g.base}
+	case e.source == fromUser && g.zigbeeBase != "": // it is listed as a client while it shares its user
+		return []string{"gateway " + e.id(), gatewayOfPrefix + g.zigbeeBase}
 	case e.source == fromUser:
 		return []string{"gateway " + e.id()}
-	case g.base != "":
-		return []string{gatewayOfPrefix + g.base}
+	case g.zigbeeBase != "":
+		return []string{gatewayOfPrefix + g.zigbeeBase}
 	}
-	return each(g.detectors, func(i int32) string { return gatewayOfPrefix + r.all[i].rare.address })
+	return each(g.detectors, func(i int32) string { return gatewayOfPrefix + r.all[i].details.address })
 }
 
 // watchedDeclarers returns the clients that have declared a detector by which a watch knows its gateway.

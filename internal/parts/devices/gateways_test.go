@@ -89,7 +89,7 @@ func TestWhichGatewaysAreDown(t *testing.T) {
 		r := &roster{at: time.Now(), all: []entry{c.entry}}
 		r.all[0].reported.since = r.at.Add(-time.Minute).Unix()
 		g := r.ensureGateway(0)
-		g.base = c.base
+		g.zigbeeBase = c.base
 		r.markDownGateways(r.at.Add(-c.uptime))
 		if g.isDown != c.want {
 			t.Errorf("%s: got %t, want %t", name, g.isDown, c.want)

@@ -107,7 +107,7 @@ func (a *API) watchGateways(ctx context.Context, r *roster, filter string) error
 
 // isInShortRun reports whether a gateway has just connected, and its connection before was a single run.
 func (a *API) isInShortRun(r *roster, e *entry) bool {
-	return e.asGateway().base == "" && r.at.Sub(timeOf(e.connectedAt())) < store.ShortVisit && a.visits.HasWokenUp(e.ID, e.User)
+	return e.asGateway().zigbeeBase == "" && r.at.Sub(timeOf(e.connectedAt())) < store.ShortVisit && a.visits.HasWokenUp(e.ID, e.User)
 }
 
 // hasDetectorOn reports whether a detector behind a gateway sends on a topic filter. If zigbee2mqtt does not describe a
@@ -116,7 +116,7 @@ func (a *API) hasDetectorOn(r *roster, gateway *entry, filter string) bool {
 	matches := func(x *declared.Entity) bool { return topic.Match(filter, x.Topic) }
 	for _, i := range gateway.asGateway().detectors {
 		e := &r.all[i]
-		if e.source == fromZigbee && topic.Match(filter, e.rare.topic) {
+		if e.source == fromZigbee && topic.Match(filter, e.details.topic) {
 			return true
 		}
 		if e.declared() != nil && slices.ContainsFunc(e.declared().entities, matches) {

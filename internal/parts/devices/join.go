@@ -33,7 +33,7 @@ const (
 var sourceNames = [...]string{"user", "client", "zigbee", "heard", "declared", ""}
 
 // entry is a device, or a group of clients. There may be a million entries, so the fields that few devices need are
-// kept in a separate struct, rare.
+// kept in a separate struct.
 type entry struct {
 	snapshot.Client // its session or its last connection
 
@@ -41,7 +41,7 @@ type entry struct {
 	cause      string         // why it went offline
 	user       *identity.User // nil unless it is stored
 	probe      *watcher       // nil: none watches it
-	rare       *rare          // see more
+	details    *details       // see ensureDetails
 	reported   status         // see state.go
 	stateSince int64          // when state began, in Unix seconds
 	text       textSpan
@@ -56,11 +56,12 @@ type entry struct {
 	sleeps    bool // a guess, see judge.Stay
 }
 
-type rare struct {
-	verdict  judge.Verdict
-	topic    string
-	children []int32
-	gateway  string // the base topic, if this device is a zigbee2mqtt gateway
+// details holds the relations, descriptions and findings that an ordinary healthy client does not have.
+type details struct {
+	verdict        judge.Verdict
+	topic          string
+	children       []int32
+	baseOfChildren string // the base topic of the Zigbee network that is listed below it; "" if it shares its user
 
 	asGateway  *gateway
 	definition *zigbee.Definition
@@ -89,19 +90,19 @@ type rare struct {
 	missedFrom      int64
 }
 
-// more returns e.rare, and allocates it if necessary.
-func (e *entry) more() *rare {
-	if e.rare == nil {
-		e.rare = new(rare)
+// ensureDetails returns e.details, and allocates it if necessary.
+func (e *entry) ensureDetails() *details {
+	if e.details == nil {
+		e.details = new(details)
 	}
-	return e.rare
+	return e.details
 }
 
 func (e *entry) children() []int32 {
-	if e.rare == nil {
+	if e.details == nil {
 		return nil
 	}
-	return e.rare.children
+	return e.details.children
 }
 
 // connectedAt returns when the current connection began, in Unix seconds, or 0 if there is none.
@@ -117,7 +118,7 @@ func (e *entry) id() string { return sourceNames[e.source] + ":" + e.fullName() 
 // fullName is unique among the devices of one source.
 func (e *entry) fullName() string {
 	if e.source == fromDeclaration {
-		return e.rare.idPrefix + e.name
+		return e.details.idPrefix + e.name
 	}
 	return e.name
 }
@@ -166,7 +167,7 @@ func (r *roster) add(e entry) int32 {
 }
 
 func (r *roster) adopt(parent, child int32) {
-	x := r.all[parent].more()
+	x := r.all[parent].ensureDetails()
 	x.children = append(x.children, child)
 	r.all[child].parent = parent + 1
 }

@@ -28,7 +28,7 @@ func (a *API) addAlarms(r *roster, values declared.Values) {
 		if i < 0 {
 			continue
 		}
-		x := r.all[i].more()
+		x := r.all[i].ensureDetails()
 		x.findings = append(x.findings, judge.Finding{
 			Trouble: judge.HasAlarm, Hazard: v.Hazard(), Value: v.Label() + " is " + v.Text, Topic: v.Topic, Count: 1,
 			Since: v.AlarmSince, Last: v.At,
@@ -68,7 +68,7 @@ func (a *API) isForgotten(r *roster, v *current.Value) bool {
 // topic of its own, one level below.
 func (r *roster) zigbeeAt(topic string) int32 {
 	for _, name := range []string{topic, path.Dir(topic)} {
-		if i, ok := r.others["zigbee:"+strings.TrimPrefix(name, zigbee.DefaultBase)]; ok && r.all[i].rare.topic == name {
+		if i, ok := r.others["zigbee:"+strings.TrimPrefix(name, zigbee.DefaultBase)]; ok && r.all[i].details.topic == name {
 			return i
 		}
 	}
@@ -92,7 +92,7 @@ func (r *roster) deviceOfValue(topic string, from current.Sender) int32 {
 	if i := r.listedSender(topic, from, r.client); i >= 0 {
 		return i
 	}
-	e := entry{name: topic, source: fromProbe, rare: &rare{topic: topic}}
+	e := entry{name: topic, source: fromProbe, details: &details{topic: topic}}
 	e.setStatus(probeStatus(probeEvidence{state: probe.DeviceHeard}))
 	i, known := r.others[e.id()]
 	if !known {

@@ -209,7 +209,7 @@ func (j *clientJoin) settle(user string, some []int32) {
 			e.cause = last.cause
 			e.sleeps = last.sleeps
 			e.Address = last.Address
-			e.more().lastClient = last.ID
+			e.ensureDetails().lastClient = last.ID
 		}
 		j.users[user] = some[0]
 		return

@@ -151,19 +151,19 @@ func (e *entry) hear(by *watcher, state string, last, since int64, now time.Time
 	isWatch := by.device != ""
 	isLate := isWatch || now.Sub(time.Unix(since, 0)) >= by.limit
 	missing := state == probe.DeviceSilent || (state == probe.DeviceOffline && isLate)
-	if e.rare != nil && (e.rare.overdue || e.rare.missed) {
+	if e.details != nil && (e.details.overdue || e.details.missed) {
 		return
 	}
 	if e.probe == nil || missing || isWatch {
 		e.probe = by
 	}
 	if isWatch {
-		e.more().overdue = missing
+		e.ensureDetails().overdue = missing
 		return
 	}
 	if missing {
-		e.more().missed = true
-		e.rare.missedFrom = max(last, since)
+		e.ensureDetails().missed = true
+		e.details.missedFrom = max(last, since)
 	}
 	switch {
 	case e.source == fromProbe:

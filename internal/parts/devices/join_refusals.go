@@ -28,7 +28,7 @@ func (r *roster) addRefusals(refusals []judge.Finding, clients map[string]int32)
 			r.strangers = append(r.strangers, f)
 			continue
 		}
-		x := r.all[i].more()
+		x := r.all[i].ensureDetails()
 		x.findings = append(x.findings, f)
 	}
 }
@@ -40,8 +40,8 @@ func (e *entry) hadOtherClientSince(f *judge.Finding) bool {
 
 // lastClient returns the client identifier of the device's latest connection.
 func (e *entry) lastClient() string {
-	if e.rare != nil && e.rare.lastClient != "" {
-		return e.rare.lastClient
+	if e.details != nil && e.details.lastClient != "" {
+		return e.details.lastClient
 	}
 	return e.ID
 }
@@ -73,7 +73,7 @@ func (r *roster) addRefusalsAtHosts() {
 	}
 	for i := range r.all {
 		if e := &r.all[i]; e.probe != nil && e.reported.state == judge.Offline && e.Address != "" {
-			e.more().atItsHost = judge.RefusedAt(byHost[cause.Host(e.Address)], e.Address, timeOf(e.reported.lastSeen))
+			e.ensureDetails().atItsHost = judge.RefusedAt(byHost[cause.Host(e.Address)], e.Address, timeOf(e.reported.lastSeen))
 		}
 	}
 }

@@ -62,7 +62,7 @@ func (a *API) addMatches(ctx context.Context, r *roster, b *broker.Broker) {
 			if i < 0 {
 				i = r.deviceOfValue(x.Topic, current.Sender{})
 			}
-			r.all[i].more().addMatch(&rule, &x, a.isUnheardAlarm(stored[rule.Probe], &x))
+			r.all[i].ensureDetails().addMatch(&rule, &x, a.isUnheardAlarm(stored[rule.Probe], &x))
 		}
 	}
 }
@@ -75,7 +75,7 @@ func (a *API) isUnheardAlarm(rule monitor.StoredProbe, m *probe.Match) bool {
 }
 
 // addMatch adds a match and its finding. A critical match takes the place of the alarm that the same value gives.
-func (x *rare) addMatch(rule *monitor.RuleState, m *probe.Match, isAlarm bool) {
+func (x *details) addMatch(rule *monitor.RuleState, m *probe.Match, isAlarm bool) {
 	x.matches = append(x.matches, DeviceMatch{rule.Probe, m.Words, rule.Severity, m.Since.UTC(), m.Device})
 	f := judge.Finding{
 		Trouble: judge.MatchesRule, Topic: m.Topic, Count: 1, Since: m.Since.UTC(), Last: m.Since.UTC(), Probe: rule.Probe,
@@ -179,10 +179,10 @@ func (a *API) labelOf(x *subject, m *probe.Match) string {
 }
 
 func (e *entry) matches() []DeviceMatch {
-	if e.rare == nil {
+	if e.details == nil {
 		return nil
 	}
-	return e.rare.matches
+	return e.details.matches
 }
 
 // matchingRules returns the sorted names of the rules that some devices match.

@@ -78,7 +78,7 @@ func (a *API) isOfRemovedUser(f *judge.Finding) bool {
 // addBreaks notes how the device's last connection ended, if it broke. breaks has the latest first.
 func (e *entry) addBreaks(breaks []recent.Ending) {
 	if breaks[0].At.Sub(timeOf(e.reported.lastSeen)).Abs() < 2*time.Second {
-		e.more().end = new(breaks[0].Cause)
+		e.ensureDetails().end = new(breaks[0].Cause)
 		e.sleeps = e.sleeps || judge.EndedInSleep(breaks)
 	}
 }
@@ -95,7 +95,7 @@ func (r *roster) addFinding(f judge.Finding, client int32) int32 {
 		e.setStatus(clientStatus(clientEvidence{since: f.Last.Unix()}))
 		device = r.add(e)
 	}
-	x := r.all[device].more()
+	x := r.all[device].ensureDetails()
 	x.findings = append(x.findings, f)
 	return device
 }

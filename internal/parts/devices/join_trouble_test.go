@@ -68,7 +68,7 @@ func TestTheCauseInAListIsTheCurrentOne(t *testing.T) {
 		"wrong user name or password":                                            {refused, unstable},
 		"Its connection broke 3 times, each time at noon; the last time: closed": {unstable},
 	} {
-		e := &entry{cause: cause.ReasonLost, rare: &rare{findings: findings}}
+		e := &entry{cause: cause.ReasonLost, details: &details{findings: findings}}
 		e.applyVerdict(r.at)
 		if got := r.row(e, false).InWords().(DeviceRow).Cause; got != want {
 			t.Errorf("got %q, want %q", got, want)

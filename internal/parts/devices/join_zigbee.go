@@ -19,7 +19,7 @@ func (a *API) addZigbee(ctx context.Context, r *roster, gateways map[string]*vis
 		detectors := &r.detectors
 		if of.index >= 0 {
 			g := r.ensureGateway(of.index)
-			g.base = n.Base
+			g.zigbeeBase = n.Base
 			detectors = &g.detectors
 		}
 		for i := first; i < len(r.all); i++ {
@@ -74,23 +74,23 @@ func (r *roster) gatewayOfNetwork(n *zigbee.Network, last *visits.Visit) network
 // addNetwork adds the devices of one zigbee2mqtt gateway.
 func (r *roster) addNetwork(n *zigbee.Network, of networkGateway) {
 	if of.isParent {
-		r.all[of.index].more().gateway = n.Base
+		r.all[of.index].ensureDetails().baseOfChildren = n.Base
 	}
 	for _, d := range n.Devices {
-		e := entry{name: d.Name, source: fromZigbee, rare: &rare{topic: n.Base + d.Name}}
+		e := entry{name: d.Name, source: fromZigbee, details: &details{topic: n.Base + d.Name}}
 		if n.Base != zigbee.DefaultBase { // two networks may have the same names
-			e.name = e.rare.topic
+			e.name = e.details.topic
 		}
 		if _, twice := r.others[e.id()]; twice {
 			continue
 		}
-		e.rare.definition = d.Definition
-		e.rare.address = d.Address
-		e.rare.hasAvailability = d.Availability != nil && d.IsTracked
-		e.rare.isUntracked = d.Disabled || (d.Availability != nil && d.Availability.IsImported)
-		e.rare.isGatewayRemoved = of.isRemoved
+		e.details.definition = d.Definition
+		e.details.address = d.Address
+		e.details.hasAvailability = d.Availability != nil && d.IsTracked
+		e.details.isUntracked = d.Disabled || (d.Availability != nil && d.Availability.IsImported)
+		e.details.isGatewayRemoved = of.isRemoved
 		evidence := childEvidence{isGatewayDisconnected: !of.reachable, gatewayLeft: of.lostAt, lastValue: unixOf(d.Heard)}
-		if e.rare.hasAvailability && !e.rare.isUntracked {
+		if e.details.hasAvailability && !e.details.isUntracked {
 			evidence.hasAvailability = true
 			evidence.isAvailable = d.Availability.Online
 			evidence.since = d.Availability.Since.Unix()
@@ -101,7 +101,7 @@ func (r *roster) addNetwork(n *zigbee.Network, of networkGateway) {
 		if of.isParent {
 			r.adopt(of.index, i)
 		} else {
-			e.rare.gatewayClient = of.index + 1
+			e.details.gatewayClient = of.index + 1
 		}
 	}
 }
@@ -113,7 +113,7 @@ func (r *roster) parentOfNetwork(base string, last *visits.Visit) int32 {
 	found := int32(-1)
 	for i := range r.all {
 		e := &r.all[i]
-		taken := e.rare != nil && e.rare.gateway != ""
+		taken := e.details != nil && e.details.baseOfChildren != ""
 		if e.source == dropped || e.group || e.parent != 0 || taken {
 			continue
 		}
@@ -130,8 +130,8 @@ func (r *roster) parentOfNetwork(base string, last *visits.Visit) int32 {
 
 // definition returns zigbee2mqtt's description of the device's model, or nil if it is not a Zigbee device.
 func (e *entry) definition() *zigbee.Definition {
-	if e.rare == nil {
+	if e.details == nil {
 		return nil
 	}
-	return e.rare.definition
+	return e.details.definition
 }

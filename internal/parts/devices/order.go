@@ -79,7 +79,7 @@ func (r *roster) lastSeenKey(e *entry) int64 {
 	}
 	last = max(last, r.recent().byClient[e.ID])
 	if e.source == fromZigbee {
-		last = max(last, r.recent().byTopic[e.rare.topic])
+		last = max(last, r.recent().byTopic[e.details.topic])
 	}
 	return online + last
 }

@@ -51,7 +51,7 @@ func (r *roster) setTiers(keep time.Duration, rules []monitor.StoredProbe) {
 
 // wasOnlyHeardBefore reports whether only its messages tell the state of a device, and the last one came before t.
 func (e *entry) wasOnlyHeardBefore(t time.Time) bool {
-	return e.isBehindGateway() && !e.rare.hasAvailability && e.reported.lastSeen != 0 && e.reported.lastSeen < t.Unix()
+	return e.isBehindGateway() && !e.details.hasAvailability && e.reported.lastSeen != 0 && e.reported.lastSeen < t.Unix()
 }
 
 // deviceOfRule returns the id of the device that a stored rule was made for, or "".

@@ -16,13 +16,13 @@ func TestDormantDevicesComeLast(t *testing.T) {
 	for name, change := range map[string]func(*entry){
 		"a-car":     func(*entry) {},
 		"a-cut-off": func(e *entry) { e.state = judge.Unknown },
-		"available": func(e *entry) { e.rare.hasAvailability = true },
+		"available": func(e *entry) { e.details.hasAvailability = true },
 		"detector":  func(e *entry) { e.ensureDeclared().hasDetector = true },
 		"recent":    func(e *entry) { e.reported.lastSeen = r.at.Unix() },
 		"ruled":     func(*entry) {},
 		"watched":   func(e *entry) { e.probe = new(watcher) },
 	} {
-		e := entry{name: name, source: fromDeclaration, state: judge.Heard, rare: new(rare)}
+		e := entry{name: name, source: fromDeclaration, state: judge.Heard, details: new(details)}
 		e.reported.lastSeen = r.at.Add(-day).Unix()
 		change(&e)
 		r.adopt(gateway, r.add(e))

@@ -65,7 +65,7 @@ func TestNoHealthyDeviceStandsBeforeAProblem(t *testing.T) {
 		troubles := map[judge.Attention]judge.Trouble{judge.Alerted: judge.IsMissing}
 		for i := range r.all {
 			if e := &r.all[i]; e.attention != judge.Fine {
-				e.more().verdict.Findings = []judge.Finding{{Trouble: cmp.Or(troubles[e.attention], judge.IsUnstable)}}
+				e.ensureDetails().verdict.Findings = []judge.Finding{{Trouble: cmp.Or(troubles[e.attention], judge.IsUnstable)}}
 			}
 		}
 		r.summaries[0] = func() summary { return summary{} }
@@ -83,7 +83,7 @@ func TestLastSeenSortsOnlineDevicesByTheirLastMessage(t *testing.T) {
 	for name, began := range map[string]int64{"a": 200, "b": 100, "d": 100} {
 		r.add(entry{Client: snapshot.Client{ID: name, Connected: true, Since: began}, name: name, source: fromClient, state: judge.Online})
 	}
-	r.add(entry{name: "c", source: fromZigbee, state: judge.Online, rare: &rare{topic: "zigbee2mqtt/c"}})
+	r.add(entry{name: "c", source: fromZigbee, state: judge.Online, details: &details{topic: "zigbee2mqtt/c"}})
 	r.add(entry{name: "gone", source: fromClient, state: judge.Offline, reported: status{lastSeen: 600}})
 	if got, want := namesOf(r.mustList(t, listIn{Limit: 50, Sort: "last_seen"}, false)), "d c b a gone"; got != want {
 		t.Errorf("got %s, want %s", got, want)

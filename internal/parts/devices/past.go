@@ -83,7 +83,7 @@ func (r *roster) subject(e *entry) *subject {
 		}
 	}
 	if e.source == fromZigbee {
-		x.topic = e.rare.topic
+		x.topic = e.details.topic
 	}
 	return x
 }
@@ -148,7 +148,7 @@ func (a *API) trace(ctx context.Context, some []*subject, from time.Time) error 
 	for _, x := range some {
 		if x.source == fromZigbee {
 			zigbee = append(zigbee, x)
-		} else if x.source == fromDeclaration && x.rare.hasAvailability && declared.FollowsChanges(x.declared().entities) {
+		} else if x.source == fromDeclaration && x.details.hasAvailability && declared.FollowsChanges(x.declared().entities) {
 			declaring = append(declaring, x)
 		} else if (x.source == fromUser || x.source == fromClient) && a.recordsPresence() {
 			byKey[x.addPresence(of)] = x

@@ -96,12 +96,12 @@ func (r *roster) row(e *entry, admin bool) DeviceRow {
 	if first := e.problems(1, admin); first != nil {
 		x.Problem = &first[0]
 	}
-	if e.rare != nil {
-		x.Topic = e.rare.topic
-		x.Matches = e.rare.matches
+	if e.details != nil {
+		x.Topic = e.details.topic
+		x.Matches = e.details.matches
 	}
 	if e.state == judge.Refused {
-		x.Cause = e.rare.verdict.Refusal.Words().Seen
+		x.Cause = e.details.verdict.Refusal.Words().Seen
 	}
 	justLeft := e.state == judge.Offline && r.at.Sub(x.Since) < outageWithin
 	x.Asleep = justLeft && e.sleeps && isBroken(e.cause) && e.attention == judge.Fine

@@ -89,8 +89,8 @@ func coverNetwork(p *monitorpart.ProbeParams, e *entry, in *watchIn) error {
 // default base topic until it publishes a list of devices.
 func (e *entry) gatewayBase() string {
 	switch {
-	case e.asGateway() != nil && e.asGateway().base != "":
-		return e.asGateway().base
+	case e.asGateway() != nil && e.asGateway().zigbeeBase != "":
+		return e.asGateway().zigbeeBase
 	case e.source == fromUser && e.user.Kind == "zigbee2mqtt":
 		return zigbee.DefaultBase
 	}

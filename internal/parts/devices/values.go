@@ -226,8 +226,8 @@ func (s *DeviceSeries) thinInterval() {
 // device known only through a probe of this broker, it selects the given topic.
 func (r *roster) valueSubject(e *entry, topic string) *subject {
 	x := r.subject(e)
-	if e.rare != nil && e.rare.gateway != "" {
-		x.topic = e.rare.gateway + zigbee.StateTopic
+	if e.details != nil && e.details.baseOfChildren != "" {
+		x.topic = e.details.baseOfChildren + zigbee.StateTopic
 	} else if e.source == fromProbe && !e.isAtOtherBroker() {
 		x.topic = topic
 	}

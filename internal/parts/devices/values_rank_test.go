@@ -19,7 +19,7 @@ func valuesOf(definition *zigbee.Definition, messages ...string) []DeviceSeries 
 		topic, payload, _ := strings.Cut(m, " ")
 		table.Refill(func(string) bool { return true }).Add(current.Message{Topic: topic, Payload: []byte(payload)})
 	}
-	e := entry{rare: &rare{definition: definition}}
+	e := entry{details: &details{definition: definition}}
 	return e.ranked(seriesOf(table.Matching(func(*current.Value) bool { return true })))
 }
 

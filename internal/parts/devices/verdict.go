@@ -31,11 +31,11 @@ type DeviceProblem struct {
 // facts returns what is known about the device, as input for judge.Device.
 func (e *entry) facts() judge.Facts {
 	f := judge.Facts{
-		Told: e.reported.state, Since: e.reported.since, LastSeen: e.reported.lastSeen, End: cause.OfPresence(e.cause),
+		Reported: e.reported.state, Since: e.reported.since, LastSeen: e.reported.lastSeen, End: cause.OfPresence(e.cause),
 		CutOff: e.isCutOff(), IsOwnGateway: e.reported.reason == clientUnavailable,
 	}
 	f.BehindGateway = f.IsOwnGateway || e.isBehindGateway()
-	x := e.rare
+	x := e.details
 	if x == nil {
 		return f
 	}
@@ -87,17 +87,17 @@ func (e *entry) applyVerdict(now time.Time) {
 			x.Connected = e.Connected
 		}
 	}
-	if e.rare != nil {
-		e.rare.verdict = v
+	if e.details != nil {
+		e.details.verdict = v
 	}
 }
 
 // verdictFindings returns the findings of the device, the gravest first.
 func (e *entry) verdictFindings() []judge.Finding {
-	if e.rare == nil {
+	if e.details == nil {
 		return nil
 	}
-	return e.rare.verdict.Findings
+	return e.details.verdict.Findings
 }
 
 // gravity returns that of the device's first finding, or 0 if the device needs no attention.
@@ -113,7 +113,7 @@ func (e *entry) problems(n int, admin bool) (all []DeviceProblem) {
 	for _, f := range e.verdictFindings()[:min(n, len(e.verdictFindings()))] {
 		p := problemOf(f.ShownTo(admin))
 		if f.Trouble == judge.IsMissing {
-			p.Detail = capitalize(e.rare.verdict.Detail(new(e.facts())))
+			p.Detail = capitalize(e.details.verdict.Detail(new(e.facts())))
 		}
 		all = append(all, p)
 	}

@@ -15,7 +15,7 @@ func TestRefusalsOfADisabledUserNeedNoAttention(t *testing.T) {
 	for disabled, want := range map[bool]judge.Attention{false: judge.CannotConnect, true: judge.Fine} {
 		e := entry{user: &identity.User{Name: "lamp", Profile: &identity.Profile{}}}
 		e.user.Disabled = disabled
-		e.more().findings = []judge.Finding{refusal}
+		e.ensureDetails().findings = []judge.Finding{refusal}
 		e.applyVerdict(now)
 		if e.attention != want {
 			t.Errorf("disabled is %v: got the attention %q, want %q", disabled, e.attention, want)

@@ -81,12 +81,12 @@ func (a *API) sightingOf(r *roster, e *entry, limit time.Duration) probe.Sightin
 	f.Overdue = true // the watch uses the words only then
 	verdict := judge.Device(&f, r.at)
 	words := verdict.Words(&f)
-	x := probe.Sighting{Present: f.Told == judge.Online, BrokerStart: a.started, Seen: verdict.Detail(&f)}
-	x.OnlySilent = f.Told == judge.Unknown
-	x.Paused = e.rare != nil && e.rare.mayHaveExpired
+	x := probe.Sighting{Present: f.Reported == judge.Online, BrokerStart: a.started, Seen: verdict.Detail(&f)}
+	x.OnlySilent = f.Reported == judge.Unknown
+	x.Paused = e.details != nil && e.details.mayHaveExpired
 	x.Hint = cmp.Or(words.Guess(), "`myelin ctl device show "+phrase.ShellWord(e.id())+"` has the details")
 	absent := f
-	if e.source == fromDeclaration && !e.rare.hasAvailability { // its gateway may connect only to send
+	if e.source == fromDeclaration && !e.details.hasAvailability { // its gateway may connect only to send
 		absent.CutOff = false
 	}
 	if since, alive := absent.Absence(); since != 0 {
@@ -144,7 +144,7 @@ func (r *roster) followRenames(stored map[string]monitor.StoredProbe) {
 	lost := map[string][]string{} // the ids, by address
 	for _, p := range stored {
 		i, isListed := r.others[p.Watches()]
-		if p.Address != "" && (!isListed || r.all[i].rare.address != p.Address) {
+		if p.Address != "" && (!isListed || r.all[i].details.address != p.Address) {
 			lost[p.Address] = append(lost[p.Address], p.Watches())
 		}
 	}

@@ -133,7 +133,7 @@ func (e *entry) isAtOtherBroker() bool {
 func (e *entry) tellsOffline() bool {
 	switch e.source {
 	case fromZigbee, fromDeclaration:
-		return e.rare.hasAvailability
+		return e.details.hasAvailability
 	case fromProbe:
 		return e.reported.state == judge.Online || e.reported.state == judge.Offline
 	}
@@ -164,7 +164,7 @@ func (a *API) watchOf(r *roster, e *entry) monitorpart.ProbeParams {
 			p.Name = monitor.WatchPrefix + "client:" + p.Device
 		}
 	case fromZigbee, fromDeclaration:
-		p.Subscribe = e.rare.topic
+		p.Subscribe = e.details.topic
 		p.Device = a.watchName(r, e)
 		p.Name = monitor.WatchPrefix + sourceNames[e.source] + ":" + p.Device
 		if !e.tellsOffline() {
@@ -190,7 +190,7 @@ func (a *API) watchName(r *roster, e *entry) string {
 		case exists && r.all[i].id() == e.id():
 			return p.Device
 		case exists && id == e.id():
-			name = cmp.Or(e.rare.address, name)
+			name = cmp.Or(e.details.address, name)
 		}
 	}
 	return name
