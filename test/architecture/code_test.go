@@ -28,6 +28,22 @@ const (
 	functionBudget = 100
 )
 
+// packageBudgets limits the lines of packages that tend to grow, without their tests.
+var packageBudgets = map[string]int{"internal/parts/devices": 8600}
+
+func TestPackagesStayWithinTheirBudgets(t *testing.T) {
+	all := packages(t)
+	for folder, budget := range packageBudgets {
+		lines := 0
+		for _, f := range all[folder].code {
+			lines += strings.Count(f.text, "\n")
+		}
+		if lines == 0 || lines > budget {
+			t.Errorf("%s has %d lines, want 1 to %d: simplify it, or move a job into a package of its own", folder, lines, budget)
+		}
+	}
+}
+
 func TestEveryPackageHasOnePackageComment(t *testing.T) {
 	for folder, files := range packages(t) {
 		var documented []string

@@ -17,6 +17,7 @@ type DeviceCause struct {
 	Attention string        `json:"attention"`
 	Reason    string        `json:"reason,omitempty" doc:"That of their problem, or the condition of their rule. Absent if attention is alert."`
 	Title     string        `json:"title,omitempty" doc:"The words that follow their names, such as: cannot connect."`
+	Hazard    string        `json:"hazard,omitempty" doc:"What their detectors report: smoke, gas, carbon monoxide or a leak."`
 	Count     int           `json:"count"`
 	Since     time.Time     `json:"since,omitzero" doc:"When it began for the first of them."`
 	Newest    time.Time     `json:"newest,omitzero" doc:"When it began for the last of them."`
@@ -113,8 +114,8 @@ func (r *roster) describeCause(c sharedCause, some []int32, admin bool) DeviceCa
 	}
 	first := r.first(some, 3, func(e *entry) int64 { return -cmp.Or(began(e), r.at.Unix()) })
 	x := DeviceCause{
-		Attention: c.attention.String(), Count: len(some), Since: timeOf(began(first[0])), First: r.row(first[0], admin),
-		Names: each(first, func(e *entry) string { return api.Shorten(e.name) }),
+		Attention: c.attention.String(), Hazard: c.hazard, Count: len(some), Since: timeOf(began(first[0])),
+		First: r.row(first[0], admin), Names: each(first, func(e *entry) string { return api.Shorten(e.name) }),
 	}
 	x.Title = c.findingOf(first[0]).Title(len(some))
 	if c.hazard != "" {

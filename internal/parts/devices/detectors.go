@@ -23,12 +23,6 @@ func (e *entry) isKnownDetector() bool {
 	return e.isDetector() || (e.declared() != nil && e.declared().hasDetector)
 }
 
-// isDetectorWatch reports whether a watch came with a rule for all detectors. Other watches behind a gateway have the
-// kind silence, and also fail if the gateway is offline.
-func isDetectorWatch(p monitor.StoredProbe) bool {
-	return p.Kind == "online" && (p.WatchesDeclared() || strings.HasPrefix(p.Watches(), "zigbee:"))
-}
-
 // hasOwnAvailability reports whether a gateway reports the availability of this device, and not just its own.
 func (r *roster) hasOwnAvailability(e *entry) bool {
 	switch {
@@ -82,7 +76,7 @@ func (r *roster) hasWorkingGateway(e *entry, started time.Time) bool {
 func (r *roster) markDeadDetectors(started time.Time) {
 	for _, i := range r.others {
 		e := &r.all[i]
-		if e.probe == nil || e.probe.device == "" || !(e.isKnownDetector() || e.probe.isDetectorWatch) {
+		if !e.probe.isWatch() || !(e.isKnownDetector() || e.probe.isDetectorWatch) {
 			continue
 		}
 		if r.isReportedOffline(e, started) && r.at.Sub(timeOf(e.reported.since)) >= offlineGrace {
@@ -115,6 +109,6 @@ func (a *API) sightDetector(r *roster, e *entry, x *probe.Sighting) {
 func (r *roster) hasLeftNetwork(p monitor.StoredProbe) bool {
 	return !p.WatchesDeclared() && slices.ContainsFunc(r.gateways, func(i int32) bool {
 		g := &r.all[i]
-		return g.Connected && g.asGateway().zigbeeBase != "" && strings.HasPrefix(p.Subscribe, g.asGateway().zigbeeBase)
+		return g.Connected && g.asGateway().isZigbee() && strings.HasPrefix(p.Subscribe, g.asGateway().zigbeeBase)
 	})
 }

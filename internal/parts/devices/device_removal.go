@@ -60,7 +60,7 @@ func (a *API) removalOf(d *DeviceDetail, r *roster, e *entry) (all removal) {
 	case e.source != fromUser:
 		all.say("Turn it off, or it returns.")
 	}
-	if g := e.asGateway(); g != nil && g.zigbeeBase != "" {
+	if g := e.asGateway(); g.isZigbee() {
 		all.run("Delete its list of devices.", clearCommand(g.zigbeeBase+zigbee.ListTopic))
 	}
 	var discovery []string
@@ -76,7 +76,7 @@ func (a *API) removalOf(d *DeviceDetail, r *roster, e *entry) (all removal) {
 	if e.source == fromUser {
 		return all
 	}
-	if e.source == fromProbe && e.probe != nil && e.probe.device == "" {
+	if e.source == fromProbe && e.probe != nil && !e.probe.isWatch() {
 		all.run("Make the probe forget it.", ctlCommand("probe forget --device "+phrase.ShellWord(e.name), e.probe.Probe))
 	}
 	if e.session {

@@ -24,6 +24,8 @@ type gateway struct {
 	availableSince int64 // when its shared availability last turned online, or 0
 }
 
+func (g *gateway) isZigbee() bool { return g != nil && g.zigbeeBase != "" }
+
 // asGateway returns nil for any other device.
 func (e *entry) asGateway() *gateway {
 	if e.details == nil {
@@ -69,8 +71,7 @@ func (r *roster) markDownGateways(started time.Time) {
 // connectsForEachRun reports whether a gateway is offline as a rule, like a script that a timer starts. Its last
 // connection shows that, or a watch that allows it to stay away for a day.
 func (e *entry) connectsForEachRun() bool {
-	mayStayAway := e.probe != nil && e.probe.device != "" && e.probe.limit >= runLimit
-	return e.asGateway().zigbeeBase == "" && (e.sleeps || mayStayAway)
+	return !e.asGateway().isZigbee() && (e.sleeps || e.probe.expectsRuns())
 }
 
 func (e *entry) isDisabled() bool { return e.user != nil && e.user.Disabled && !e.Connected }
@@ -87,11 +88,11 @@ func (r *roster) lastingAddresses(e *entry) []string {
 		return []string{e.details.address}
 	case g == nil || (e.source != fromClient && e.source != fromUser):
 		return nil
-	case e.source == fromUser && g.zigbeeBase != "": // it is listed as a client while it shares its user
+	case e.source == fromUser && g.isZigbee(): // it is listed as a client while it shares its user
 		return []string{"gateway " + e.id(), gatewayOfPrefix + g.zigbeeBase}
 	case e.source == fromUser:
 		return []string{"gateway " + e.id()}
-	case g.zigbeeBase != "":
+	case g.isZigbee():
 		return []string{gatewayOfPrefix + g.zigbeeBase}
 	}
 	return each(g.detectors, func(i int32) string { return gatewayOfPrefix + r.all[i].details.address })

@@ -61,25 +61,20 @@ func (a *API) lacksWatch(r *roster, e *entry, stored map[string]monitor.StoredPr
 	return !exists && !e.isDisabled()
 }
 
-// isRetiredGateway reports whether a watched gateway's user is disabled or removed. Of the watches on users, only those
-// on gateways have an address.
+// isRetiredGateway reports whether a watched gateway's user is disabled or removed.
 func (a *API) isRetiredGateway(id string) bool {
 	name, isUser := strings.CutPrefix(id, "user:")
 	u := a.table.User(name)
 	if !isUser || (u != nil && !u.Disabled) {
 		return false
 	}
-	p := a.storedProbes()[monitor.WatchPrefix+name]
-	return p.Address != "" && isGatewayLimit(p.Silent)
+	return isAutomaticGatewayWatch(a.storedProbes()[monitor.WatchPrefix+name])
 }
 
 // isRetiredClient is isRetiredGateway for a gateway that shares a disabled user. limit is that of its watch.
 func (e *entry) isRetiredClient(limit time.Duration) bool {
 	return e.source == fromClient && e.asGateway() != nil && e.isDisabled() && isGatewayLimit(limit)
 }
-
-// isGatewayLimit reports whether watchGateways would store a watch with this limit.
-func isGatewayLimit(limit time.Duration) bool { return limit == restartLimit || limit == runLimit }
 
 // watchGateways stores the missing watches on the gateways of the detectors that a topic filter covers.
 func (a *API) watchGateways(ctx context.Context, r *roster, filter string) error {
@@ -107,7 +102,7 @@ func (a *API) watchGateways(ctx context.Context, r *roster, filter string) error
 
 // isInShortRun reports whether a gateway has just connected, and its connection before was a single run.
 func (a *API) isInShortRun(r *roster, e *entry) bool {
-	return e.asGateway().zigbeeBase == "" && r.at.Sub(timeOf(e.connectedAt())) < store.ShortVisit && a.visits.HasWokenUp(e.ID, e.User)
+	return !e.asGateway().isZigbee() && r.at.Sub(timeOf(e.connectedAt())) < store.ShortVisit && a.visits.HasWokenUp(e.ID, e.User)
 }
 
 // hasDetectorOn reports whether a detector behind a gateway sends on a topic filter. If zigbee2mqtt does not describe a

@@ -78,7 +78,7 @@ func (a *API) addProbes(ctx context.Context, r *roster, b *broker.Broker) {
 	})
 	unnamed := map[heardName]bool{}
 	for _, x := range all {
-		if x.by.local && x.by.device == "" && len(unnamed) <= maxSenders && r.named(x.by, x.device) < 0 {
+		if x.by.local && !x.by.isWatch() && len(unnamed) <= maxSenders && r.named(x.by, x.device) < 0 {
 			unnamed[heardName{x.by.Probe, x.device}] = true
 		}
 	}
@@ -105,12 +105,12 @@ func (r *roster) watched(by *watcher, name string) *entry {
 	if i, ok := r.sentBy[heardName{by.Probe, name}]; ok {
 		return &r.all[i]
 	}
-	if by.local || by.device != "" {
+	if by.local || by.isWatch() {
 		if i := r.named(by, name); i >= 0 {
 			return &r.all[i]
 		}
 	}
-	if by.device != "" {
+	if by.isWatch() {
 		return nil
 	}
 	e := entry{name: name, source: fromProbe}
@@ -148,16 +148,15 @@ func (r *roster) named(by *watcher, name string) int32 {
 // is the sole source of information about the device. The broker's connections and a gateway's reports are more
 // reliable.
 func (e *entry) hear(by *watcher, state string, last, since int64, now time.Time) {
-	isWatch := by.device != ""
-	isLate := isWatch || now.Sub(time.Unix(since, 0)) >= by.limit
+	isLate := by.isWatch() || now.Sub(time.Unix(since, 0)) >= by.limit
 	missing := state == probe.DeviceSilent || (state == probe.DeviceOffline && isLate)
 	if e.details != nil && (e.details.overdue || e.details.missed) {
 		return
 	}
-	if e.probe == nil || missing || isWatch {
+	if e.probe == nil || missing || by.isWatch() {
 		e.probe = by
 	}
-	if isWatch {
+	if by.isWatch() {
 		e.ensureDetails().overdue = missing
 		return
 	}

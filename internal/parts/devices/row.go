@@ -76,6 +76,9 @@ func timeOf(unix int64) time.Time {
 	return time.Unix(unix, 0).UTC()
 }
 
+// isDeviceKind reports whether the kind of a user names a known product.
+func isDeviceKind(kind string) bool { return kind != "" && kind != "other" && kind != "app" }
+
 // role returns the first role of the device's stored user, or "".
 func (e *entry) role() string {
 	if e.user == nil || len(e.user.Roles) == 0 {
@@ -130,7 +133,7 @@ func (r *roster) row(e *entry, admin bool) DeviceRow {
 	x.User = e.user.Name
 	x.Kind = e.user.Kind
 	x.Role = e.role()
-	if k, err := accounts.FindKind(x.Kind); err == nil && k.Name != "other" && k.Name != "app" {
+	if k, err := accounts.FindKind(x.Kind); err == nil && isDeviceKind(k.Name) {
 		x.KindTitle = k.Title
 	}
 	if e.isDisabled() {

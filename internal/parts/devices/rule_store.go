@@ -89,7 +89,7 @@ func coverNetwork(p *monitorpart.ProbeParams, e *entry, in *watchIn) error {
 // default base topic until it publishes a list of devices.
 func (e *entry) gatewayBase() string {
 	switch {
-	case e.asGateway() != nil && e.asGateway().zigbeeBase != "":
+	case e.asGateway().isZigbee():
 		return e.asGateway().zigbeeBase
 	case e.source == fromUser && e.user.Kind == "zigbee2mqtt":
 		return zigbee.DefaultBase

@@ -169,7 +169,7 @@ func (r *roster) followSharedUsers(stored map[string]monitor.StoredProbe) {
 	}
 	for group, gateways := range clients {
 		user := &r.all[group]
-		if len(gateways) > 1 || stored[monitor.WatchPrefix+user.name].Address == "" {
+		if len(gateways) > 1 || !watchesUserAsGateway(stored[monitor.WatchPrefix+user.name]) {
 			continue
 		}
 		i := gateways[0]
@@ -199,7 +199,7 @@ func (r *roster) watchedAs(id string) int32 {
 func (a *API) lastingAddress(ctx context.Context, s *api.Server, p *monitor.StoredProbe) (string, error) {
 	id := p.Watches()
 	isPlainUser := strings.HasPrefix(id, "user:") && !isGatewayLimit(p.Silent)
-	if id == "" || (isPlainUser && a.storedProbes()[p.Name].Address == "") {
+	if id == "" || (isPlainUser && !watchesUserAsGateway(a.storedProbes()[p.Name])) {
 		return "", nil
 	}
 	r, err := a.roster(ctx, s, 0)
@@ -232,7 +232,7 @@ func (a *API) isStillConnected(s *api.Server, id string) bool {
 }
 
 func (e *entry) isWatchedWithin(limit time.Duration) bool {
-	return e.probe != nil && e.probe.device != "" && e.probe.limit <= limit
+	return e.probe.isWatch() && e.probe.limit <= limit
 }
 
 // complete adds to a probe what lets it follow a rename of its device, and the name of its declared value.

@@ -79,15 +79,10 @@ func (a *API) detectorWatchOf(ctx context.Context, s *api.Server, in *watchIn) (
 	return p, isDetectorWatch(p)
 }
 
-// hasDefaults reports whether the watch of a detector has the default limit and interval.
-func hasDefaults(p monitor.StoredProbe) bool {
-	return p.Silent == detectorLimit && p.Interval == watchInterval
-}
-
 func (a *API) storeWatchOrRule(ctx context.Context, s *api.Server, in *watchIn) (monitorpart.AddedProbe, error) {
 	m := cmp.Or(a.monitor, new(monitorpart.API))
 	old, isOfDetector := a.detectorWatchOf(ctx, s, in)
-	replace := in.Replace || (isOfDetector && hasDefaults(old))
+	replace := in.Replace || isUnchangedDetectorWatch(old)
 	return m.StoreProbe(ctx, replace, func() (none monitorpart.ProbeParams, _ error) {
 		if in.User != "" {
 			if a.table.User(in.User) == nil {
@@ -147,7 +142,7 @@ func (a *API) watchOf(r *roster, e *entry) monitorpart.ProbeParams {
 	switch e.source {
 	case fromUser:
 		p.Name = monitor.WatchPrefix + e.name
-		if kind := e.user.Kind; kind != "" && kind != "other" && kind != "app" {
+		if isDeviceKind(e.user.Kind) {
 			p.Kind = "online"
 			p.Silent = ""
 		}
