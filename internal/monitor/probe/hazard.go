@@ -18,6 +18,10 @@ const (
 	endForgotten   = "it was forgotten"
 )
 
+// endsWithoutRecovery lists the words of all endings that are no recovery. Stored matches are compared with these
+// texts, so none may change.
+var endsWithoutRecovery = []string{endDeclaration, endRule, endCleared, endForgotten}
+
 // Hazard returns what the device has reported, such as "a leak". It returns "" unless the value is a detector's alarm.
 func (m Match) Hazard() string {
 	v := reading.Reading{Quantity: m.Quantity(), Text: m.Value}
@@ -33,7 +37,7 @@ func (m Match) Hazard() string {
 
 // Recovered reports whether a good value has ended the match.
 func (m Match) Recovered() bool {
-	return !m.Until.IsZero() && !slices.Contains([]string{endDeclaration, endRule, endCleared, endForgotten}, m.Words)
+	return !m.Until.IsZero() && !slices.Contains(endsWithoutRecovery, m.Words)
 }
 
 // addHazards appends the hazards among the omitted entries to a list. Beyond maxHazards, it adds one of each kind.

@@ -1,9 +1,20 @@
 package probe
 
 import (
+	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/reading"
 )
 
 func TestHazardOfAMatch(t *testing.T) {
@@ -48,4 +59,136 @@ func TestOnlyAGoodValueIsARecovery(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Hazard reads the words of badWords if the payload is hidden, so each detector is tried with and without its payload.
+func TestHazardOfEachDetector(t *testing.T) {
+	hazards := map[string]string{"water_leak": "a leak", "smoke": "smoke", "gas": "gas", "carbon_monoxide": "carbon monoxide"}
+	for _, field := range reading.AlarmFields() {
+		kind, _, _ := strings.Cut(field, "_alarm")
+		if hazards[kind] == "" {
+			t.Fatalf("the test lacks the hazard of %s", field)
+		}
+		checkDetector(t, reading.Quantity{Filter: "z/hall", Field: field}, "", hazards[kind])
+	}
+	for kind, hazard := range hazards {
+		checkDetector(t, reading.Quantity{Filter: "z/hall/" + kind}, "", hazard)
+		checkDetector(t, reading.Quantity{Filter: "z/hall", Field: reading.DeclaredField(kind, "hall")}, "Hall sensor", hazard)
+	}
+	checkDetector(t, reading.Quantity{Filter: "shellies/hall/sensor/flood"}, "", "a leak")
+	checkDetector(t, reading.Quantity{Filter: "z/hall", Field: reading.DeclaredField("value", "hall")}, "Smoke", "")
+	checkDetector(t, reading.Quantity{Filter: "z/hall", Field: "contact"}, "", "")
+}
+
+// checkDetector checks the hazard that each form of rule finds in a quantity, and that a good value is a recovery.
+func checkDetector(t *testing.T, q reading.Quantity, title, hazard string) {
+	t.Helper()
+	for _, c := range []struct{ field, is, bad, good, want string }{
+		{AnyField, IsAlarm, "true", "false", hazard},
+		{AnyField, IsAlarm, "ON", "OFF", hazard},
+		{q.Field, "true", "true", "false", hazard},
+		{q.Field, "on", "ON", "OFF", hazard},
+		{q.Field, "heavy", "heavy", "none", hazard},
+		{q.Field, "false", "false", "true", ""},
+		{q.Field, "off", "OFF", "ON", ""},
+	} {
+		if c.field == AnyField && hazard == "" { // the rule does not cover the quantity
+			continue
+		}
+		for _, hidden := range []bool{false, true} {
+			p := &Probe{Check: Check{Subscribe: q.Filter, Field: strings.Fields(c.field), Is: c.is}, discreet: hidden}
+			table := &p.listener.table
+			now := time.Now()
+			table.begin(now, ruleFilter, nil)
+			hear := func(text string) {
+				p.noteValue(table, &reading.Reading{Quantity: q, Topic: q.Filter, Title: title, Text: text}, now, false)
+			}
+			check := func(when string, all []Match, recovered bool) {
+				name := fmt.Sprintf("%v, is %s, hidden %t, %s", q, c.is, hidden, when)
+				if len(all) != 1 || (all[0].Value == "") != hidden {
+					t.Fatalf("%s: got the matches %+v, want one", name, all)
+				}
+				if m := all[0]; m.Recovered() != recovered || (!recovered && m.Hazard() != c.want) {
+					t.Errorf("%s: %q has the hazard %q and Recovered %t, want %q and %t",
+						name, m.Words, m.Hazard(), m.Recovered(), c.want, recovered)
+				}
+			}
+			run := &Run{Probe: p}
+			hear(c.bad)
+			run.checkValue(table, table.all[keyOf(q)], now)
+			check("bad", p.Finding(MaxListed).Matches, false)
+			hear(c.good)
+			check("just good", p.Finding(MaxListed).Matches, false)
+			run.checkValue(table, table.all[keyOf(q)], now.Add(leastHold))
+			check("ended", table.rule.ended, true)
+		}
+	}
+}
+
+// The texts are written out, because stored matches have them.
+func TestStoredEndingsAreNoRecovery(t *testing.T) {
+	for _, words := range []string{
+		"the declaration of its device has changed",
+		"the rule has changed, and no longer matches",
+		"its topic was cleared, as after a rename",
+		"it was forgotten",
+	} {
+		if (Match{Words: words, Until: time.Now()}).Recovered() {
+			t.Errorf("%q counts as a recovery", words)
+		}
+	}
+}
+
+// Recovered takes unknown words for a recovery, so an ending that is not in the table would announce a false all-clear.
+func TestEachEndingIsClassified(t *testing.T) {
+	recoveries := []string{`"a value has come"`, "p.goodWords(d.Value)", "r.goodWords(o)"}
+	endings, texts := endingsInSource(t)
+	for _, source := range endings {
+		if !slices.Contains(recoveries, source) && !slices.Contains(endsWithoutRecovery, texts[source]) {
+			t.Errorf("endMatch gets %s: add its constant to endsWithoutRecovery, or list it here if a good value causes it", source)
+		}
+	}
+	for _, source := range recoveries {
+		if !slices.Contains(endings, source) {
+			t.Errorf("endMatch no longer gets %s: remove it from this test", source)
+		}
+	}
+}
+
+// endingsInSource returns the source of the words in each call of endMatch, and the package's named strings.
+func endingsInSource(t *testing.T) (endings []string, texts map[string]string) {
+	names, err := filepath.Glob("*.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	texts = map[string]string{}
+	uses := 0
+	for _, name := range slices.DeleteFunc(names, func(name string) bool { return strings.HasSuffix(name, "_test.go") }) {
+		file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.SkipObjectResolution)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for node := range ast.Preorder(file) {
+			switch x := node.(type) {
+			case *ast.ValueSpec:
+				for i, value := range x.Values {
+					if literal, ok := value.(*ast.BasicLit); ok && literal.Kind == token.STRING {
+						texts[x.Names[i].Name], _ = strconv.Unquote(literal.Value) // the parser has checked it
+					}
+				}
+			case *ast.SelectorExpr:
+				if x.Sel.Name == "endMatch" {
+					uses++
+				}
+			case *ast.CallExpr:
+				if method, ok := x.Fun.(*ast.SelectorExpr); ok && method.Sel.Name == "endMatch" {
+					endings = append(endings, types.ExprString(x.Args[2]))
+				}
+			}
+		}
+	}
+	if uses != len(endings) {
+		t.Error("endMatch is used as a value, so its endings cannot be checked")
+	}
+	return endings, texts
 }

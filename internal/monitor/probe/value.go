@@ -347,7 +347,8 @@ func (p *Probe) matchIfDue(t *deviceTable, d *device, now time.Time) {
 	}
 }
 
-// endMatch ends the match of an entry, if it has one. words says why.
+// endMatch ends the match of an entry, if it has one. words says why. Unless a good value ends the match, words must be
+// in endsWithoutRecovery.
 func (p *Probe) endMatch(t *deviceTable, d *device, words string, until time.Time) {
 	if d.Reported {
 		m := p.matchOf(d)
