@@ -63,10 +63,8 @@ export function concerns(answers, now) {
   const refusals = ofRefusals(causes, devices?.strangers ?? [])
   /** @param {Cause} cause */
   function ofCause(cause) {
-    const hazard = hazardOf(cause)
-    if (hazard)
+    if (cause.hazard)
       return ofHazard(
-        hazard,
         cause,
         explain((it) => isAboutProblem(it.probe, cause.first) && missesDevices(it)),
       )
@@ -157,9 +155,6 @@ const ofFault = (fault, problems) => ({
   fault,
 })
 
-/** The title of a hazard is the same with or without a rule: "reports smoke". @param {Cause} it */
-const hazardOf = (it) => it.title?.match(/^reports? (.+)/)?.[1]
-
 /**
  * Whether a rule matches the value of a device's problem. A detector may also match other rules, as for its battery.
  *
@@ -172,18 +167,17 @@ const isAboutProblem = (rule, { matches, problem }) =>
 /**
  * A hazard stays red while its alert is silenced. Without a rule, it can be dismissed until the next alarm.
  *
- * @param {string} hazard
  * @param {Cause} cause
  * @param {Problem[]} problems
  * @returns {Concern}
  */
-const ofHazard = (hazard, cause, problems) => ({
+const ofHazard = (cause, problems) => ({
   key: `hazard ${cause.first.id}`,
   urgency: 'critical',
   problems,
   cause,
-  hazard,
-  dismissal: problems.length ? undefined : dismissalOf(`${hazard} ${cause.newest}`, cause),
+  hazard: cause.hazard,
+  dismissal: problems.length ? undefined : dismissalOf(`${cause.hazard} ${cause.newest}`, cause),
 })
 
 /** Whether a probe misses the devices, or a rule matches them. @param {Cause} it */

@@ -80,15 +80,26 @@ export default {
       matches: [{ probe: 'detectors', text: 'smoke is true' }],
     })
     const causes = [
-      cause('value', 'reports smoke', ['hall'], { first, probes: ['detectors'] }),
-      cause('alarm', 'report smoke', ['attic', 'shed']),
-      cause('alarm', 'reports a leak', ['<b>bath']),
+      cause('value', 'reports smoke', ['hall'], { hazard: 'smoke', first, probes: ['detectors'] }),
+      cause('alarm', 'report smoke', ['attic', 'shed'], { hazard: 'smoke' }),
+      cause('alarm', 'reports a leak', ['<b>bath'], { hazard: 'a leak' }),
     ]
     const problems = { items: [{ probe: 'detectors', state: 'failing', quiet: true }] }
     equal(texts('h1, .problem', { devices: { counts: counts(4, 4), causes }, problems }), [
       'hall and 2 more report smoke.',
       '<b>bath reports a leak.',
     ])
+  },
+  'the title of a cause does not decide whether it is a hazard'() {
+    /** @type {any} */
+    const devices = {
+      causes: [
+        cause('alarm', 'detects smoke', ['hall'], { hazard: 'smoke' }),
+        cause('unstable', 'reports too often', ['plug']),
+      ],
+    }
+    const hazards = concerns({ devices }, page.now).shown.map((it) => it.hazard ?? 'none')
+    equal(hazards, ['smoke', 'none'])
   },
   'a gateway that is offline says what cannot report'() {
     const problem = { detail: 'Closed without a DISCONNECT', particulars: '1 detector cannot report' }

@@ -55,14 +55,14 @@ export default {
     equal(title('device count'), 'The probe device count needs attention.')
   },
   'the next alarm ends a dismissal, and a reconnect does not'() {
-    /** @param {string} title @param {string} newest */
-    function dismissal(title, newest) {
+    /** @param {string} newest @param {string} [hazard] */
+    function dismissal(newest, hazard) {
       /** @type {any} */
-      const devices = { causes: [{ title, newest, count: 1, names: ['cellar'], first: {} }] }
+      const devices = { causes: [{ hazard, newest, count: 1, names: ['cellar'], first: {} }] }
       return concerns({ devices }, new Date()).shown[0].dismissal
     }
-    equal(dismissal('reports smoke', '08:00') === dismissal('reports smoke', '09:00'), false)
-    equal(dismissal('cannot subscribe', '08:00'), dismissal('cannot subscribe', '09:00'))
+    equal(dismissal('08:00', 'smoke') === dismissal('09:00', 'smoke'), false)
+    equal(dismissal('08:00'), dismissal('09:00'))
   },
   'a later message with the payload of the retained one is not retained'() {
     const retained = { payload: 'ON', size: 2, qos: 0, since: '2026-12-20T08:00:00Z' }
