@@ -36,7 +36,7 @@ func TestPackagesStayWithinTheirBudgets(t *testing.T) {
 	for folder, budget := range packageBudgets {
 		lines := 0
 		for _, f := range all[folder].code {
-			lines += strings.Count(f.text, "\n")
+			lines += strings.Count(string(f.text), "\n")
 		}
 		if lines == 0 || lines > budget {
 			t.Errorf("%s has %d lines, want 1 to %d: simplify it, or move a job into a package of its own", folder, lines, budget)

@@ -41,3 +41,14 @@ func TestTheLimitOnCausesCutsNoHazard(t *testing.T) {
 		t.Errorf("got the causes %q, want the %d hazards", got, hazards)
 	}
 }
+
+func TestACauseNamesItsHazard(t *testing.T) {
+	r := fleet(2)
+	r.all[0].ensureDetails().findings = []judge.Finding{{Trouble: judge.HasAlarm, Hazard: "a leak", Last: r.at}}
+	r.all[1].ensureDetails().findings = []judge.Finding{{Trouble: judge.MatchesRule, Probe: "heat", Last: r.at}}
+	r.applyVerdicts()
+	got := each(r.summary(true).Causes, func(c DeviceCause) string { return c.Hazard })
+	if len(got) != 2 || got[0] != "a leak" || got[1] != "" {
+		t.Errorf("got the hazards %q, want a leak, and none for the rule", got)
+	}
+}

@@ -55,11 +55,13 @@ func (h *detectorHome) storeUser(name string, value []byte) {
 }
 
 // logIn connects a client as the user hub. Its will, if any, is "offline".
-func (h *detectorHome) logIn(id, will string) net.Conn {
+func (h *detectorHome) logIn(id, will string) net.Conn { return h.logInAs("hub", id, will) }
+
+func (h *detectorHome) logInAs(user, id, will string) net.Conn {
 	c, err := h.listener.Dial(h.t.Context(), "", "")
 	h.check(err)
 	go func() { _, _ = io.Copy(io.Discard, c) }()
-	hello := &packet.Connect{Version: packet.V311, ClientID: id, CleanStart: true, Username: "hub", HasUsername: true}
+	hello := &packet.Connect{Version: packet.V311, ClientID: id, CleanStart: true, Username: user, HasUsername: true}
 	if will != "" {
 		hello.Will = &packet.Will{Message: packet.Message{Topic: will, Payload: []byte("offline"), Retain: true}}
 	}

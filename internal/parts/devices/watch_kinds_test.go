@@ -39,6 +39,7 @@ func TestThePurposeOfAWatchIsInferred(t *testing.T) {
 	inDetectorHome(t, func(h *detectorHome) {
 		h.startZWave("zwave", true, "hall", "attic")
 		h.setUser("lamp", false)
+		h.clients["lamp"] = h.logInAs("lamp", "lamp", "")
 		h.expectPurposes("hub", "")
 		h.mustStore(watchIn{Device: "attic"}, watchIn{Device: "lamp", Silent: restartLimit.String()})
 		h.askForAll()
