@@ -81,6 +81,10 @@ var faults = map[string]story{
 		[]traits{shed, garage},
 		[]event{allDetectors, on("radio", lateWill), someHours},
 	},
+	"dead detector outlasts a late will": {
+		[]traits{garage, porch},
+		[]event{allDetectors, on(garage.id, die), someHours, on("radio", lateWill), someHours},
+	},
 	"detector moves during an alarm": {
 		[]traits{garage, porch},
 		[]event{allDetectors, on(garage.id, hazard), on(garage.id, move), on(garage.id, allClear)},

@@ -114,7 +114,7 @@ func (j *declaredJoin) overruleLateWills(gateway *entry, devices []entry) {
 	lastValue := j.lastValueBehind(gateway, j.values)
 	connected := timeOf(gateway.connectedAt())
 	mayBeWill := func(source *declared.Entity, v *current.Value) bool {
-		return isOff(v) && (j.declarations.IsShared(source) || j.endedOldConnection(gateway, v.At.Unix()))
+		return isOff(v) && (j.declarations.IsShared(source) || j.endedOldConnection(gateway, v.Changed.Unix()))
 	}
 	for i := range devices {
 		for _, v := range devices[i].availability(j.values, mayBeWill) {
