@@ -16,9 +16,6 @@ type test struct {
 	rule  string // name of the rule that decides; "": any
 }
 
-// Tests returns the number of tests in the file.
-func (p *Policy) Tests() int { return len(p.tests) }
-
 // Run runs the tests of the file and returns the failures.
 func (p *Policy) Run() fault.Faults { return p.run(p.Decide) }
 

@@ -242,3 +242,6 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+// Tests returns the number of tests in the file.
+func (p *Policy) Tests() int { return len(p.tests) }

@@ -285,3 +285,8 @@ func FuzzReader(f *testing.F) {
 		}
 	})
 }
+
+// WriteSecrets writes a TLS key log, which must precede the frames that it decrypts.
+func (c *Writer) WriteSecrets(keylog []byte) error {
+	return c.block(blockSecrets, []uint32{secretsTLS, uint32(len(keylog))}, keylog)
+}

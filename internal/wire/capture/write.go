@@ -39,11 +39,6 @@ func (c *Writer) Write(r Record) error {
 	return c.block(blockPacket, fields, r.Data)
 }
 
-// WriteSecrets writes a TLS key log, which must precede the frames that it decrypts.
-func (c *Writer) WriteSecrets(keylog []byte) error {
-	return c.block(blockSecrets, []uint32{secretsTLS, uint32(len(keylog))}, keylog)
-}
-
 func (c *Writer) addInterface(l LinkType) error {
 	c.links = append(c.links, l)
 	const anyLength, nanoseconds = 0, 9

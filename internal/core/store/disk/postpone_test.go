@@ -317,3 +317,9 @@ func TestSavePostponedAfterClose(t *testing.T) {
 	}()
 	wait.Receive(t, "the return of SavePostponed", returned)
 }
+
+// commitSoon requests a commit that no caller waits for. The caller holds mu.
+func (e *Engine) commitSoon() {
+	e.open.due = true
+	e.commitDue.Signal()
+}

@@ -66,9 +66,3 @@ func (k keptWill) remove() {
 	k.e.open.batch.Delete(sidKey('s', k.sid), nil)
 	k.e.open.batch.Delete(userKey(k.sid), nil)
 }
-
-// commitSoon requests a commit that no caller waits for. The caller holds mu.
-func (e *Engine) commitSoon() {
-	e.open.due = true
-	e.commitDue.Signal()
-}

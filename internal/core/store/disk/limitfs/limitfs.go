@@ -62,13 +62,6 @@ func (f *FS) FailAfter(n int) {
 	f.from = n
 }
 
-// Ops returns the number of operations that needed room since FailAfter.
-func (f *FS) Ops() int {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.ops
-}
-
 // Hide makes GetDiskUsage report more free room than there is, as for a user with a quota.
 func (f *FS) Hide(hide bool) {
 	f.mu.Lock()
