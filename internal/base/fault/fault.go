@@ -55,6 +55,13 @@ func (fs Faults) Error() string {
 	return strings.Join(lines, "\n")
 }
 
+// Log writes one line for each fault, with its hint. log is a method of a slog.Logger, such as Warn.
+func (fs Faults) Log(log func(message string, args ...any), message string) {
+	for _, f := range fs {
+		log(message, "err", f.String(), "hint", f.Hint)
+	}
+}
+
 // Enough reports whether the list is so long that a parser should stop looking for more faults. A file with that many
 // faults is probably the wrong kind of file, and collecting millions of faults would exhaust memory.
 func (fs Faults) Enough() bool { return len(fs) >= 1000 }

@@ -190,9 +190,7 @@ func (s *Service) reload(c config.Config) {
 	if err == nil {
 		err = s.applyFile(c, specs)
 	}
-	for _, f := range fault.Of(err) {
-		s.Log.Error("a forward was not reloaded", "err", f.String(), "hint", f.Hint)
-	}
+	fault.Of(err).Log(s.Log.Error, "a forward was not reloaded")
 }
 
 // sinkSpecs returns the forwards for the configuration section `sinks`, which config.Load has checked.

@@ -55,9 +55,7 @@ func (s *Service) applyShelf() {
 	err := s.Set.Apply(slices.Concat(s.inFile, s.storedSpecs()))
 	watchers := s.watchers
 	s.mu.Unlock()
-	for _, f := range fault.Of(err) {
-		s.Log.Error("a forward has not started", "err", f.String(), "hint", f.Hint)
-	}
+	fault.Of(err).Log(s.Log.Error, "a forward has not started")
 	for _, f := range watchers {
 		f()
 	}

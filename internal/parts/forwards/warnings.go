@@ -63,7 +63,5 @@ func DoubtFilters(at fault.Fault, who string, named bool, lists ...[]string) (al
 
 // Warn logs warnings about the settings of a forward.
 func Warn(log *slog.Logger, warnings fault.Faults) {
-	for _, f := range warnings {
-		log.Warn("a setting of a forward may be mistyped", "err", f.String(), "hint", f.Hint)
-	}
+	warnings.Log(log.Warn, "a setting of a forward may be mistyped")
 }

@@ -80,9 +80,8 @@ func (s *Service) useCatalog() (err error) {
 		},
 	})
 	s.Identities = s.table
-	for _, f := range s.Rules.RunTests() { // the start goes on, because only a running broker can change stored roles
-		s.Log.Error("a test of the access rules fails with the stored roles", "err", f.String(), "hint", f.Hint)
-	}
+	// The start goes on, because only a running broker can change stored roles.
+	s.Rules.RunTests().Log(s.Log.Error, "a test of the access rules fails with the stored roles")
 	return err
 }
 

@@ -80,9 +80,7 @@ func (d *daemon) followRules() {
 		return
 	}
 	d.loggedRulesFault = err.Error()
-	for _, f := range fault.Of(err) {
-		d.Log.Error("access rules not reloaded", "err", f.String(), "hint", f.Hint)
-	}
+	fault.Of(err).Log(d.Log.Error, "access rules not reloaded")
 }
 
 // readRules reads the file of access rules, and returns a function that puts the rules into effect. After calling that
@@ -101,9 +99,7 @@ func (d *daemon) readRules(c config.Config) (take func(), err error) {
 	}
 	doubts := doubtfulRules(c, p)
 	return func() {
-		for _, f := range doubts {
-			d.Log.Warn("an access rule may match nothing", "err", f.String(), "hint", f.Hint)
-		}
+		doubts.Log(d.Log.Warn, "an access rule may match nothing")
 		d.rulesFile = file
 		d.loggedRulesFault = ""
 		file.WarnIfStale(d.Log)

@@ -242,9 +242,7 @@ func (d *daemon) reject(err error, open bool) fault.Faults {
 		first = append(first, "warning", "clients still connect without authentication")
 	}
 	d.Log.Error("configuration not reloaded", first...)
-	for _, f := range all[1:] {
-		d.Log.Error("another error in the configuration", "err", f.String(), "hint", f.Hint)
-	}
+	all[1:].Log(d.Log.Error, "another error in the configuration")
 	d.reloads.refused(time.Now(), all)
 	return all
 }

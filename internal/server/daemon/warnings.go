@@ -101,18 +101,13 @@ func oversizedRetain(c config.Config, memory budget.Memory) (all fault.Faults) {
 // warnOfRetainLimits logs a warning if the limits for retained messages exceed the effective memory limit, which may
 // come from a container.
 func (d *daemon) warnOfRetainLimits(c config.Config) {
-	for _, f := range oversizedRetain(c, cmp.Or(budget.Memory(c.Broker.MaxMemory), budget.OfProgram())) {
-		d.Log.Warn("retained messages may exceed the memory limit", "err", f.String(), "hint", f.Hint)
-	}
+	memory := cmp.Or(budget.Memory(c.Broker.MaxMemory), budget.OfProgram())
+	oversizedRetain(c, memory).Log(d.Log.Warn, "retained messages may exceed the memory limit")
 }
 
 // warnOfOpenListeners logs the listeners that lack authentication. It also warns of an empty configuration file, which
 // may have lost its authentication settings.
 func (d *daemon) warnOfOpenListeners(c config.Config) {
-	for _, f := range emptyFile(c) {
-		d.Log.Warn("the defaults apply", "err", f.String(), "hint", f.Hint)
-	}
-	for _, f := range openListeners(c) {
-		d.Log.Warn("other machines may connect without authentication", "err", f.String(), "hint", f.Hint)
-	}
+	emptyFile(c).Log(d.Log.Warn, "the defaults apply")
+	openListeners(c).Log(d.Log.Warn, "other machines may connect without authentication")
 }
