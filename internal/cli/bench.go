@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"time"
 
@@ -157,15 +158,12 @@ func (x *benchmark) run(ctx context.Context, f *clientFlags) error {
 // plans returns the loads from the scenario and the flags.
 func (x *benchmark) plans() ([]load.Plan, error) {
 	if len(x.f.args) == 1 {
-		for _, k := range load.Keys() {
-			if k.Name != "load" {
-				continue
-			}
-			if what, hint := k.Check(x.f.args[0]); what != "" {
-				return nil, Usage(what, hint)
-			}
-			x.settings = append(x.settings, load.Setting{Key: k.Name, Value: x.f.args[0], Where: "LOAD"})
+		keys := load.Keys()
+		k := keys[slices.IndexFunc(keys, func(k load.Key) bool { return k.Name == "load" })]
+		if what, hint := k.Check(x.f.args[0]); what != "" {
+			return nil, Usage(what, hint)
 		}
+		x.settings = append(x.settings, load.Setting{Key: k.Name, Value: x.f.args[0], Where: "LOAD"})
 	}
 	if t := x.f.urlTopic(); t != "" {
 		x.settings = append([]load.Setting{{Key: "topic", Value: t, Where: "--url"}}, x.settings...)
@@ -181,7 +179,7 @@ func (x *benchmark) plans() ([]load.Plan, error) {
 	if len(faults) == 0 {
 		return plans, nil
 	}
-	return nil, &hinted{err: faults, code: exitUsage}
+	return nil, withCode(exitUsage, faults, "")
 }
 
 // warnOfIgnored warns of the flags that none of the loads uses.
@@ -268,12 +266,8 @@ func (x *benchmark) loads(ctx context.Context, plans []load.Plan) (failure error
 				if err != nil && failure == nil {
 					failure = fmt.Errorf("%s: %w", p.Name, err)
 					if r.Err == nil && r.Faults.Lost > 0 {
-						failure = &hinted{
-							err: failure,
-							hint: "the broker's log may say why; its queue for one client may be shorter than the " +
-								"window, or than what waits offline",
-							code: exitFailure,
-						}
+						failure = withHint(failure, "the broker's log may say why; its queue for one client may be shorter than the "+
+							"window, or than what waits offline")
 					}
 				}
 			}

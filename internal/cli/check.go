@@ -135,12 +135,9 @@ func (x *checker) run(ctx context.Context, f *clientFlags) error {
 		return err
 	}
 	if b := r.Broken(); len(b) > 0 {
-		what := "promises are not kept"
-		if len(b) == 1 {
-			what = "promise is not kept"
-		}
+		what := phrase.Plural(len(b), "promise is not kept", "promises are not kept")
 		hint := "`--only " + b[0] + " --packets` shows the packets that led to it"
-		return withHint(fmt.Errorf("%d %s: %s", len(b), what, strings.Join(b, ", ")), hint)
+		return withHint(fmt.Errorf("%s: %s", what, strings.Join(b, ", ")), hint)
 	}
 	return nil
 }

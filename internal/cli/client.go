@@ -100,8 +100,7 @@ func newClient(c *cobra.Command, p Process, run func(ctx context.Context, f *cli
 			f.messages.to = io.Discard
 		}
 		err := failed(run(c.Context(), f))
-		var h *hinted
-		if f.quietly && errors.As(err, &h) && h.code != exitUsage {
+		if h, ok := errors.AsType[*hinted](err); ok && f.quietly && h.code != exitUsage {
 			return fmt.Errorf("%w: %w", errSilent, err)
 		}
 		return err

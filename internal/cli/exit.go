@@ -94,8 +94,7 @@ var errPipe = errors.New("standard output is closed")
 
 // failed adds the exit code and a hint to an error of a client command.
 func failed(err error) error {
-	var h *hinted
-	if err == nil || errors.As(err, &h) {
+	if _, hasCode := errors.AsType[*hinted](err); err == nil || hasCode {
 		return err
 	}
 	code, hint := classify(err)

@@ -232,13 +232,8 @@ func (i *inspection) warn(format string, args ...any) {
 
 // openExport creates the pcapng file for --write. The returned function flushes and closes the file.
 func (i *inspection) openExport(inputs []string) (done func() error, err error) {
-	before, err := os.Stat(i.write)
-	if err == nil {
-		for _, name := range inputs {
-			if in, err := os.Stat(name); err == nil && os.SameFile(in, before) {
-				return nil, Usage(fmt.Sprintf("--write: %s is also read", i.write), "choose another name")
-			}
-		}
+	if slices.ContainsFunc(inputs, func(name string) bool { return sameFile(name, i.write) }) {
+		return nil, Usage(fmt.Sprintf("--write: %s is also read", i.write), "choose another name")
 	}
 	file, err := secret.CreateFile(i.write, os.O_TRUNC)
 	if err != nil {

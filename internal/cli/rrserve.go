@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os/exec"
 	"runtime"
+	"slices"
 	"strings"
 	"time"
 
@@ -92,12 +93,9 @@ func shell(command string) (name string, args []string) {
 // commandEnv returns the environment for the --serve command. It removes the MYELIN_ variables from env, because they
 // may hold a password, and sets REQUEST_ variables that describe the request m.
 func commandEnv(env []string, m *client.Received) []string {
-	var all []string
-	for _, e := range env {
-		if !strings.HasPrefix(e, envPrefix) && !strings.HasPrefix(e, "REQUEST_") {
-			all = append(all, e)
-		}
-	}
+	all := slices.DeleteFunc(slices.Clone(env), func(e string) bool {
+		return strings.HasPrefix(e, envPrefix) || strings.HasPrefix(e, "REQUEST_")
+	})
 	return append(all, "REQUEST_TOPIC="+m.Topic, "REQUEST_CONTENT_TYPE="+m.ContentType, fmt.Sprintf("REQUEST_QOS=%d", m.QoS))
 }
 

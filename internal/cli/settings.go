@@ -61,10 +61,7 @@ func (s *settings) withKeys(c *cobra.Command, p Process) {
 
 func (s *settings) load() (config.Config, error) {
 	c, faults := config.Load(s.file, serverEnv(Process{Env: s.env, Parts: s.parts}), s.flags, part.Settings(s.parts)...)
-	if len(faults) > 0 {
-		return c, faults
-	}
-	return c, nil
+	return c, faults.Err()
 }
 
 // placeholder returns what the help shows for the value of a setting.

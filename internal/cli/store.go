@@ -132,10 +132,7 @@ func (d *dataDir) loadToFind() (config.Config, error) {
 	faults, _ := errors.AsType[config.Faults](err)
 	isSetting := Process{Parts: d.parts}.brokerSettings()
 	faults = slices.DeleteFunc(faults, func(f config.Fault) bool { return isSetting(f.Where) })
-	if len(faults) > 0 {
-		return c, faults
-	}
-	return c, nil
+	return c, faults.Err()
 }
 
 func exists(file string) bool {
