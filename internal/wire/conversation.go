@@ -38,9 +38,9 @@ type Conversation struct {
 	Version  packet.Version
 	Guessed  bool // the version is a guess, because the CONNECT was not captured
 
-	// Opened, Accepted and Ready are the times of the TCP handshake. Upgraded is the end of the WebSocket handshake,
+	// Opened and Ready are the start and end of the TCP handshake. Upgraded is the end of the WebSocket handshake,
 	// and Decrypted the first decrypted data of a TLS connection. They are zero if the capture lacks them.
-	Opened, Accepted, Ready, Decrypted, Upgraded time.Time
+	Opened, Ready, Decrypted, Upgraded time.Time
 	// First and Last are the times of the first and last packet.
 	First, Last time.Time
 	// Closed is the end of the connection, or of the capture. Closing is the time of the first FIN or RST, if any.
@@ -144,7 +144,7 @@ func (c *Conversation) Close(at time.Time) {
 	} else if size, _ := frameSize(f.buf); size > 0 {
 		c.Unfinished = size - len(f.buf)
 	}
-	c.flush(at)
+	c.flush()
 	if c.decoder != nil && c.Client.IsValid() {
 		c.conclude(at)
 	}
@@ -191,7 +191,7 @@ func (c *Conversation) begin(at time.Time) {
 func (c *Conversation) relevant() bool { return c.onPort || c.begun }
 
 // flush empties all buffers. It delivers partial packets, and counts the remaining bytes as undecoded.
-func (c *Conversation) flush(at time.Time) {
+func (c *Conversation) flush() {
 	for end := range c.streams {
 		c.countUndecoded(noPacket, len(c.start[end]))
 		c.start[end] = nil
@@ -204,8 +204,8 @@ func (c *Conversation) flush(at time.Time) {
 }
 
 // giveUp stops decoding the conversation. Its remaining bytes are counted in Undecoded under cause.
-func (c *Conversation) giveUp(at time.Time, cause string) {
+func (c *Conversation) giveUp(cause string) {
 	c.ignored = true
 	c.cause = cause
-	c.flush(at)
+	c.flush()
 }

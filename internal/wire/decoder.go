@@ -117,7 +117,6 @@ func (d *Decoder) Closed(c *tcp.Conn, at time.Time, end tcp.End) {
 	m := d.conversation(c)
 	m.settle(at) // it may show who is the client
 	m.Opened = c.Opened
-	m.Accepted = c.Accepted
 	m.Ready = c.Ready
 	m.ClientResent = c.Resent[m.client]
 	m.ServerResent = c.Resent[1-m.client]

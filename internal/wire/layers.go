@@ -61,7 +61,7 @@ func (c *Conversation) recognize(at time.Time) {
 		c.ignored = true
 		c.cause = notMQTT
 	case !c.onPort && !startsWithConnect(b):
-		c.giveUp(at, notMQTT)
+		c.giveUp(notMQTT)
 	}
 	c.decided = true
 	c.replay(at)
@@ -101,7 +101,7 @@ func (c *Conversation) recognizeMidway(end int, at time.Time, b []byte) {
 	c.streams[0].lost = true
 	c.streams[1].lost = true
 	if i := c.finders[end].Find(b); i >= 0 {
-		c.flush(at)
+		c.flush()
 		c.countUndecoded(Encrypted, i+int(c.Undecoded[noPacket]))
 		delete(c.Undecoded, noPacket)
 		c.tls = c.newSession()
@@ -117,20 +117,20 @@ func (c *Conversation) recognizeMidway(end int, at time.Time, b []byte) {
 		c.setRole(end, true)
 		c.web = &webSocket{}
 	} else if i := findFrame(b, unknownSide); i >= 0 {
-		c.flush(at)
+		c.flush()
 		c.setRole(end, b[i+1]&0x80 != 0) // only clients mask
 		c.sure = true
 		c.web = midwayWebSocket()
 		c.Layers = append(c.Layers, "WebSocket")
 	} else if c.onPort && isCompressedFrame(b) {
 		c.report(at, compression)
-		c.giveUp(at, Compressed)
+		c.giveUp(Compressed)
 	} else if c.onPort {
 		c.packets(end, at, b)
 		c.decided = !c.streams[end].lost || c.delivered
 		b = nil
 	} else if !startsWithConnect(b) && (len(b) < 8 || !plausible(b)) {
-		c.giveUp(at, notMQTT)
+		c.giveUp(notMQTT)
 	}
 	if c.decided = c.decided || b != nil; c.decided {
 		c.data(end, at, b)
@@ -164,7 +164,7 @@ func (c *Conversation) wrongProtocol(end int, at time.Time, b []byte, inner bool
 	p, wrong := wrongAnswer(b, c.tls != nil && !inner, c.web != nil)
 	if wrong {
 		c.report(at, p)
-		c.giveUp(at, notMQTT)
+		c.giveUp(notMQTT)
 		c.countUndecoded(notMQTT, len(b))
 	}
 	return wrong
@@ -194,10 +194,10 @@ func (c *Conversation) decrypt(end int, at time.Time, b []byte) {
 	c.tls.Skipped = 0
 	if c.tls.Obstacle != nil && !c.stopped {
 		c.stopped = true
-		c.flush(at)
+		c.flush()
 		c.report(at, c.obstacle(c.tls.Obstacle))
 		if !c.relevant() {
-			c.giveUp(at, Encrypted)
+			c.giveUp(Encrypted)
 		}
 	}
 	if a := c.tls.Alert; a != nil && !c.alerted {
@@ -224,11 +224,11 @@ func (c *Conversation) decrypted(end int, at time.Time, b []byte) {
 			c.web.gap(true, unknownSize)
 		} else if c.onPort && end == c.client && !c.gapped() && isText(b) {
 			c.report(at, plainText)
-			c.giveUp(at, notMQTT)
+			c.giveUp(notMQTT)
 			c.countUndecoded(notMQTT, len(b))
 			return
 		} else if !c.onPort && !startsWithConnect(b) {
-			c.giveUp(at, notMQTT)
+			c.giveUp(notMQTT)
 			return
 		}
 	}
@@ -253,7 +253,7 @@ func (c *Conversation) plaintext(end int, at time.Time, b []byte) {
 	c.packets(end, at, messages)
 	if problem == nil {
 		c.countUndecoded(noPacket, skipped)
-		if c.web.lost[sideOf(end == c.client)] {
+		if c.web.lost[SideOf(end == c.client)] {
 			c.widenGap(end, at)
 			c.skip(end, unknownSize)
 		}
@@ -264,7 +264,7 @@ func (c *Conversation) plaintext(end int, at time.Time, b []byte) {
 		cause = Compressed
 	}
 	c.report(at, *problem)
-	c.giveUp(at, cause)
+	c.giveUp(cause)
 	c.countUndecoded(cause, skipped)
 }
 

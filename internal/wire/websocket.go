@@ -41,8 +41,8 @@ func isRequest(b []byte) bool {
 	return len(b) >= 3 && slices.Contains([]string{"GET", "HEA", "POS", "PUT", "PAT", "DEL", "OPT", "CON", "PRI"}, string(b[:3]))
 }
 
-// sideOf returns the index of the client or of the server.
-func sideOf(client bool) int {
+// SideOf returns the index of the client or of the server.
+func SideOf(client bool) int {
 	if client {
 		return 0
 	}
@@ -52,7 +52,7 @@ func sideOf(client bool) int {
 // feed removes the WebSocket framing from b, the next bytes sent by one side. It returns the message payloads, and the
 // number of bytes that it could not decode. Once feed has returned a Problem, w must not be used again.
 func (w *webSocket) feed(fromClient bool, b []byte) (messages []byte, skipped int, p *Problem) {
-	side := sideOf(fromClient)
+	side := SideOf(fromClient)
 	if !w.done[side] {
 		from := max(len(w.head[side])-3, 0)
 		b = append(w.head[side], b...)
@@ -138,7 +138,7 @@ func (w *webSocket) handshake(fromClient bool, head []byte) *Problem {
 // if the gap lies within one frame's payload, and otherwise unknownSize. The second result is the number of buffered
 // bytes discarded because of the gap.
 func (w *webSocket) gap(fromClient bool, n int) (payload, skipped int) {
-	side := sideOf(fromClient)
+	side := SideOf(fromClient)
 	if n != unknownSize && w.done[side] && !w.lost[side] && w.readers[side].Skip(n) {
 		return n, 0
 	}
@@ -162,7 +162,7 @@ func findFrame(b []byte, side int) int {
 			continue
 		}
 		hdr, size := frameHeader(b[i:])
-		if hdr == 0 || (side != unknownSide && side != sideOf(b[i+1] >= 0x80)) {
+		if hdr == 0 || (side != unknownSide && side != SideOf(b[i+1] >= 0x80)) {
 			continue
 		}
 		sum := ofHeader

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/wire"
 	"github.com/myelin-mqtt/myelin/internal/wire/dissect"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/topic"
@@ -152,12 +153,7 @@ func publishID(b []byte, hdr int) uint16 {
 }
 
 // sideOf returns 0 for a packet from the client, and 1 for one from the broker.
-func sideOf(e *broker.TapEvent) int {
-	if e.Kind == broker.PacketReceived {
-		return 0
-	}
-	return 1
-}
+func sideOf(e *broker.TapEvent) int { return wire.SideOf(e.Kind == broker.PacketReceived) }
 
 // copy returns the packet without passwords, tokens, and unwanted payloads.
 func (c *Choice) copy(e *broker.TapEvent) []byte {

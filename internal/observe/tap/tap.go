@@ -275,12 +275,12 @@ func hidePayloads(b []byte, v packet.Version) {
 	}
 	switch packet.FrameType(b) {
 	case packet.PUBLISH:
-		overwrite(b[payloadAt(b, v):])
+		dissect.Overwrite(b[payloadAt(b, v):])
 	case packet.CONNECT:
 		fields, _ := dissect.Packet(b, len(b), v)
 		for _, f := range fields {
 			if f.Name == "Will Payload" {
-				overwrite(b[min(f.At+2, f.At+f.Size) : f.At+f.Size]) // behind its length
+				dissect.Overwrite(b[min(f.At+2, f.At+f.Size) : f.At+f.Size]) // behind its length
 			}
 		}
 	}
@@ -308,10 +308,4 @@ func payloadAt(b []byte, v packet.Version) int {
 		return end
 	}
 	return at
-}
-
-func overwrite(b []byte) {
-	for i := range b {
-		b[i] = '*'
-	}
 }

@@ -154,9 +154,7 @@ func (s *Session) End() {
 
 // stop ends the decryption of both sides.
 func (s *Session) stop(why error) {
-	if s.Obstacle == nil {
-		s.Obstacle = why
-	}
+	s.Obstacle = cmp.Or(s.Obstacle, why)
 	for i := range s.sides {
 		d := &s.sides[i]
 		s.Skipped += d.passed

@@ -1,10 +1,6 @@
 package dissect
 
-import (
-	"bytes"
-
-	"github.com/myelin-mqtt/myelin/packet"
-)
+import "github.com/myelin-mqtt/myelin/packet"
 
 // MayHoldSecrets reports whether packets of a type can contain passwords or tokens of the connection.
 func MayHoldSecrets(t packet.Type) bool {
@@ -21,7 +17,7 @@ func Redact(b []byte, v packet.Version) {
 	fields, fault := Packet(b, len(b), v)
 	for _, f := range fields {
 		if f.Secret {
-			overwrite(secretPart(b[f.At:f.At+f.Size], f.Name))
+			Overwrite(secretPart(b[f.At:f.At+f.Size], f.Name))
 		}
 	}
 	if fault != nil {
@@ -29,11 +25,16 @@ func Redact(b []byte, v packet.Version) {
 		for header < min(len(b), 5) && b[header-1]&0x80 != 0 {
 			header++
 		}
-		overwrite(b[min(max(fault.At, header), len(b)):])
+		Overwrite(b[min(max(fault.At, header), len(b)):])
 	}
 }
 
-func overwrite(b []byte) { copy(b, bytes.Repeat([]byte{'*'}, len(b))) }
+// Overwrite fills b with asterisks.
+func Overwrite(b []byte) {
+	for i := range b {
+		b[i] = '*'
+	}
+}
 
 // secretPart returns the part of the encoded field b that must be redacted. It skips the length prefixes, any property
 // identifier, and the name of a user property.

@@ -69,7 +69,7 @@ func (e *Exporter) Packet(x *wire.Packet) error {
 		b = c.resolve(x, m)
 		size = len(b)
 	}
-	from := side(x.FromClient)
+	from := wire.SideOf(x.FromClient)
 	c.next[from] += c.unseen[from] // this packet shows that the previous one was sent to its end
 	c.unseen[from] = uint32(x.Unseen)
 	return e.send(c, x.Time, from, b, size)
@@ -110,18 +110,11 @@ func (e *Exporter) conn(x *wire.Conversation) *exported {
 	return c
 }
 
-func side(fromClient bool) int {
-	if fromClient {
-		return 0
-	}
-	return 1
-}
-
 // resolve returns the bytes to export for a PUBLISH with a topic alias. The packet that defined the alias may not have
 // been exported. In that case the PUBLISH is re-encoded with its topic name.
 func (c *exported) resolve(x *wire.Packet, m *packet.Publish) []byte {
 	topic := string(m.Topic())
-	known := c.aliases[side(x.FromClient)]
+	known := c.aliases[wire.SideOf(x.FromClient)]
 	plain := new(packet.Publish)
 	_, hdr, err := packet.Frame(x.Bytes, 0)
 	if err != nil || plain.Parse(x.Bytes, hdr, x.Version) != nil {

@@ -112,17 +112,13 @@ func undecoded(causes map[string]int64) string {
 const overflowName = "(others)"
 
 func addTo(m map[string]*Volume, name string, size int) {
-	v := m[name]
-	if v == nil {
-		if len(m) >= maxNames {
-			name = overflowName
-		}
-		if v = m[name]; v == nil {
-			v = &Volume{}
-			m[name] = v
-		}
+	if m[name] == nil && len(m) >= maxNames {
+		name = overflowName
 	}
-	v.add(size)
+	if m[name] == nil {
+		m[name] = &Volume{}
+	}
+	m[name].add(size)
 }
 
 // Text returns the statistics as a table.
