@@ -1,6 +1,7 @@
 package mosquitto
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -58,10 +59,7 @@ func importDynamic(file string, text []byte, o Options) (Result, error) {
 }
 
 func importThem(file string) string {
-	if file == "" {
-		file = "FILE"
-	}
-	return "When the broker runs, `myelin ctl user import " + phrase.Printable(file) + "` adds the users and roles"
+	return "When the broker runs, `myelin ctl user import " + phrase.Printable(cmp.Or(file, "FILE")) + "` adds the users and roles"
 }
 
 func dynamicNotes(file string, d dynsec.Result, order int) (all []Note) {

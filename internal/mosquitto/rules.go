@@ -154,13 +154,7 @@ func appendRule(b []byte, r acl.Rule, comment string) []byte {
 	if r.Allow {
 		verb = "allow"
 	}
-	action := "both"
-	if !r.Publish {
-		action = "subscribe"
-	} else if !r.Subscribe {
-		action = "publish"
-	}
-	b = fmt.Appendf(b, "  - %s: %s # %s\n    topics: %s\n", verb, action, phrase.Printable(comment), quoteAll(r.Topics))
+	b = fmt.Appendf(b, "  - %s: %s # %s\n    topics: %s\n", verb, r.Action(), phrase.Printable(comment), quoteAll(r.Topics))
 	if r.Anonymous {
 		b = append(b, "    anonymous: true\n"...)
 	} else if r.Users != nil {

@@ -1,6 +1,7 @@
 package mosquittotools
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"sync"
@@ -72,9 +73,7 @@ func (d *debugLog) sent(p packet.Packet) {
 func (d *debugLog) received(p packet.Packet, v packet.Version) {
 	switch p := p.(type) {
 	case *packet.Connack:
-		if p.AssignedClientID != "" {
-			d.id = p.AssignedClientID
-		}
+		d.id = cmp.Or(p.AssignedClientID, d.id)
 		code := byte(p.Code)
 		if old, ok := p.Code.ReturnCode(); ok && v < packet.V5 {
 			code = old

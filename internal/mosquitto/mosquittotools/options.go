@@ -63,6 +63,15 @@ func text(field *string) func(string) error {
 	}
 }
 
+// optionalText is like text, for an option whose empty value differs from its absence.
+func optionalText(field *string, given *bool) func(string) error {
+	return func(v string) error {
+		*field = v
+		*given = true
+		return nil
+	}
+}
+
 func flag(field *bool) func(string) error {
 	return func(string) error {
 		*field = true
@@ -106,16 +115,8 @@ func sessionOptions(s *settings) []option {
 			s.idPrefix = v
 			return nil
 		}, "client identifier made of this prefix and the process identifier"},
-		{"-u --username", "psr", "username", func(v string) error {
-			s.username = v
-			s.hasUser = true
-			return nil
-		}, "user name"},
-		{"-P --pw", "psr", "password", func(v string) error {
-			s.password = v
-			s.hasPass = true
-			return nil
-		}, "password"},
+		{"-u --username", "psr", "username", optionalText(&s.username, &s.hasUser), "user name"},
+		{"-P --pw", "psr", "password", optionalText(&s.password, &s.hasPass), "password"},
 		{
 			"-V --protocol-version", "psr", "version", s.setVersion,
 			"mqttv5, mqttv311 or mqttv31; default: mqttv311, and mqttv5 for mosquitto_rr",
@@ -196,11 +197,7 @@ func willOptions(s *settings) []option {
 			s.will.topic = v
 			return checkName("will", v)
 		}, "topic of the message that the server publishes when the connection breaks"},
-		{"--will-payload", "psr", "payload", func(v string) error {
-			s.will.payload = v
-			s.will.hasPayload = true
-			return nil
-		}, "its payload"},
+		{"--will-payload", "psr", "payload", optionalText(&s.will.payload, &s.will.hasPayload), "its payload"},
 		{"--will-qos", "psr", "QoS", number(&s.will.qos, 1, 0, 2, "QoS"), "its quality of service"},
 		{"--will-retain", "psr", "", flag(&s.will.retain), "retain it"},
 	}
