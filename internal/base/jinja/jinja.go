@@ -8,6 +8,7 @@ package jinja
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"slices"
@@ -132,9 +133,7 @@ type run struct {
 }
 
 func (r *run) fail(err error) any {
-	if r.err == nil {
-		r.err = err
-	}
+	r.err = cmp.Or(r.err, err)
 	return undefined{}
 }
 

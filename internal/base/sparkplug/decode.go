@@ -1,6 +1,7 @@
 package sparkplug
 
 import (
+	"cmp"
 	"iter"
 	"strconv"
 	"time"
@@ -211,7 +212,5 @@ func (d *decoder) name(m *Metric, parent string, own []byte) {
 
 // skip marks the metric as skipped for the given reason, unless it already has a reason.
 func (m *Metric) skip(why Reason) {
-	if m.Skipped == "" {
-		m.Skipped = why
-	}
+	m.Skipped = cmp.Or(m.Skipped, why)
 }

@@ -266,16 +266,3 @@ func (r *record) facts(needs uses) (map[string]any, error) {
 	}
 	return r.vars, nil
 }
-
-// number returns a value as a float if it is a number.
-func number(v any) (float64, bool) {
-	switch v := v.(type) {
-	case int:
-		return float64(v), true
-	case int64:
-		return float64(v), true
-	case float64:
-		return v, true
-	}
-	return 0, false
-}

@@ -263,10 +263,8 @@ func operate(a ...any) (any, error) {
 	operator := a[0].(string)
 	x := rounded(a[1])
 	y := rounded(a[2])
-	_, left := number(x)
-	_, right := number(y)
 	switch null := x == nil || y == nil; {
-	case strings.ContainsAny(operator, "<>") && (null || left != right):
+	case strings.ContainsAny(operator, "<>") && (null || isNumber(x) != isNumber(y)):
 		return false, nil
 	case null:
 		return nil, nil
@@ -288,6 +286,14 @@ func operate(a ...any) (any, error) {
 		return runtime.Multiply(asNumber(x), asNumber(y)), nil
 	}
 	return runtime.Divide(asNumber(x), asNumber(y)), nil
+}
+
+func isNumber(v any) bool {
+	switch v.(type) {
+	case int, int64, float64:
+		return true
+	}
+	return false
 }
 
 // rounded converts an integer that exceeds 64 bits to a float. It returns any other value unchanged.

@@ -45,7 +45,7 @@ func (a *API) why(ctx context.Context, s *api.Server, in *whyIn) (diagnose.Deliv
 
 // gather returns what this broker knows about a question.
 func gather(s *api.Server, q diagnose.Question) diagnose.Facts {
-	facts := diagnose.Gather(s.Broker(), q, func(name string) (rule string) {
+	return diagnose.Gather(s.Broker(), q, func(name string) (rule string) {
 		if topic.HasWildcard(name) {
 			return ""
 		}
@@ -54,7 +54,6 @@ func gather(s *api.Server, q diagnose.Question) diagnose.Facts {
 		}
 		return ""
 	})
-	return facts
 }
 
 // gatherEverywhere gathers the facts from all nodes, because the subscriber and the publisher may have been connected

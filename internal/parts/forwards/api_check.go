@@ -1,6 +1,7 @@
 package forwards
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -68,10 +69,7 @@ func (f *Forward) Trouble(now time.Time) error {
 	if f.Problem != "" && f.Problem != rejections {
 		text += ": " + f.Problem
 	}
-	if f.Hint != "" {
-		hint = f.Hint
-	}
-	return fault.New(text, hint)
+	return fault.New(text, cmp.Or(f.Hint, hint))
 }
 
 // recentRejections describes the messages that are set aside, or returns "" if none of them is recent.

@@ -1,6 +1,7 @@
 package trends
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"net/http"
@@ -17,13 +18,8 @@ type API struct {
 
 // Extend adds the operations on trends to an HTTP server.
 func (a *API) Extend(o *api.Options) {
-	o.Operations = append(o.Operations, a.operations()...)
-}
-
-func (a *API) operations() []api.Operation {
-	return []api.Operation{
-		api.Op("history", http.MethodGet, "/history", api.Read, "Show broker statistics over time.", a.history),
-	}
+	o.Operations = append(o.Operations,
+		api.Op("history", http.MethodGet, "/history", api.Read, "Show broker statistics over time.", a.history))
 }
 
 // History contains the figures of the broker over time, as columns for charts.
@@ -68,9 +64,7 @@ func (a *API) history(_ context.Context, s *api.Server, in *historyIn) (History,
 	if in.Back < time.Minute || in.Back > trends.Kept {
 		return History{}, api.BadRequest("back: must be from 1m to 31d", "")
 	}
-	if in.Step == 0 {
-		in.Step = stepFor(in.Back)
-	}
+	in.Step = cmp.Or(in.Step, stepFor(in.Back))
 	if in.Step < time.Minute || in.Step%time.Minute != 0 || in.Back/in.Step > maxHistory {
 		return History{}, api.BadRequest("step: must be in whole minutes, and give at most 5000 steps", "leave it out")
 	}

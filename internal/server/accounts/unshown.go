@@ -1,6 +1,7 @@
 package accounts
 
 import (
+	"cmp"
 	"context"
 	"maps"
 
@@ -20,9 +21,7 @@ func (m *importer) generatePassword(u *identity.User) {
 		m.Batch = identity.NewBatch()
 		m.steps = append(m.steps, step{Edit: store.Edit{Key: identity.UnshownKey(m.Batch), Value: []byte{1}}})
 	}
-	if u.OldPassword == "" {
-		u.OldPassword = u.Password
-	}
+	u.OldPassword = cmp.Or(u.OldPassword, u.Password)
 	var generated string
 	generated, u.Password = identity.NewPasswordOf(m.Batch)
 	m.Passwords = append(m.Passwords, [2]string{u.Name, generated})

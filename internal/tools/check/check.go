@@ -85,8 +85,6 @@ type Options struct {
 type Report struct {
 	// Version is the requested protocol version, or else the highest that the server supports.
 	Version packet.Version
-	// Connack is the server's answer to a plain CONNECT of that version.
-	Connack packet.Connack
 	// Prefix is the prefix of the topics that the checks used.
 	Prefix string
 	// Findings are in the order of List.
@@ -127,7 +125,7 @@ func Run(ctx context.Context, o Options, each func(Finding)) (*Report, error) {
 	if err := e.negotiate(ctx); err != nil {
 		return nil, err
 	}
-	r := &Report{Version: e.version, Connack: e.connack, Prefix: e.prefix}
+	r := &Report{Version: e.version, Prefix: e.prefix}
 	r.Findings = e.all(ctx, rows, each)
 	return r, ctx.Err()
 }

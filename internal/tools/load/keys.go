@@ -1,6 +1,7 @@
 package load
 
 import (
+	"cmp"
 	_ "embed"
 	"fmt"
 	"reflect"
@@ -96,9 +97,7 @@ func build(settings []Setting) (p Plan, faults fault.Faults) {
 func (p *Plan) defaults(given map[string]Setting) {
 	p.sides()
 	has := func(key string) bool { _, ok := given[key]; return ok }
-	if p.Name == "" {
-		p.Name = string(p.Load)
-	}
+	p.Name = cmp.Or(p.Name, string(p.Load))
 	if p.Load == Idle && !has("topics") {
 		p.Topics = 0
 	}

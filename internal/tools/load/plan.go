@@ -153,12 +153,8 @@ func (p *Plan) sides() {
 	case FanIn, Request:
 		subs = 1
 	}
-	if p.Publishers == 0 {
-		p.Publishers = pubs
-	}
-	if p.Subscribers == 0 {
-		p.Subscribers = subs
-	}
+	p.Publishers = cmp.Or(p.Publishers, pubs)
+	p.Subscribers = cmp.Or(p.Subscribers, subs)
 }
 
 // maxPairs limits the number of tracked message sequences, so that a mistyped flag cannot exhaust the memory.

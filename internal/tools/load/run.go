@@ -1,6 +1,7 @@
 package load
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -165,9 +166,7 @@ func (b *bench) admit(due int64, n int) int {
 // note records the first error.
 func (b *bench) note(err error) {
 	b.mu.Lock()
-	if b.first == nil {
-		b.first = err
-	}
+	b.first = cmp.Or(b.first, err)
 	b.mu.Unlock()
 }
 
