@@ -138,8 +138,8 @@ func (a *API) activity(request context.Context, s *api.Server, in *activityIn) (
 	}
 	if in.Show != "messages" {
 		others = append(others, refusalEvents(a.deviceReport(request, s, r, e).Refusals)...)
-		if !a.recordsPresence() && e.ID != "" && cmp.Or(e.connectedAt(), e.reported.lastSeen) != 0 {
-			others = append(others, connectionEvent(timeOf(cmp.Or(e.connectedAt(), e.reported.lastSeen)), e.ID, e.Connected, e.Address, e.cause))
+		if at := cmp.Or(e.connectedAt(), e.reported.lastSeen); !a.recordsPresence() && e.ID != "" && at != 0 {
+			others = append(others, connectionEvent(timeOf(at), e.ID, e.Connected, e.Address, e.cause))
 		}
 	}
 	page.Page = mergeEvents(recorded, others, from, in.Limit)

@@ -137,9 +137,9 @@ func (a *API) update(b *broker.Broker, r *roster, e *entry) *entry {
 	default:
 		return &now
 	}
-	if e.details != nil { // the other facts are outdated
-		now.details = &details{children: e.details.children, baseOfChildren: e.details.baseOfChildren, matches: e.details.matches, findings: e.details.findings}
-		now.details.declared = e.details.declared
+	if x := e.details; x != nil { // the other facts are outdated
+		now.details = &details{children: x.children, baseOfChildren: x.baseOfChildren, matches: x.matches, findings: x.findings}
+		now.details.declared = x.declared
 		if g := e.asGateway(); g != nil {
 			now.details.asGateway = &gateway{zigbeeBase: g.zigbeeBase, detectors: g.detectors}
 		}

@@ -72,6 +72,7 @@ func TestAGatewayThatIsOffline(t *testing.T) {
 
 func TestWhichGatewaysAreDown(t *testing.T) {
 	const hour = time.Hour
+	disabled := &identity.User{Profile: &identity.Profile{Disabled: true}}
 	for name, c := range map[string]struct {
 		entry
 		base   string
@@ -81,7 +82,7 @@ func TestWhichGatewaysAreDown(t *testing.T) {
 		"offline":                     {entry{}, "", hour, true},
 		"the broker has just started": {entry{}, "", 20 * time.Second, false},
 		"never connected":             {entry{reported: status{state: judge.Never}}, zigbee.DefaultBase, hour, false},
-		"disabled":                    {entry{user: &identity.User{Profile: &identity.Profile{Disabled: true}}}, zigbee.DefaultBase, hour, false},
+		"disabled":                    {entry{user: disabled}, zigbee.DefaultBase, hour, false},
 		"a short run":                 {entry{sleeps: true}, "", hour, false},
 		"a short run of zigbee2mqtt":  {entry{sleeps: true}, zigbee.DefaultBase, hour, true},
 		"its watch allows a day":      {entry{probe: &watcher{device: "user:x", limit: runLimit}}, "", hour, false},

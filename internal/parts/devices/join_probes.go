@@ -135,8 +135,8 @@ func (r *roster) named(by *watcher, name string) int32 {
 	if i, ok := r.users[name]; ok && (kind == "" || kind == "user") {
 		return i
 	}
-	if kind != "client" && len(r.others) > 0 {
-		short := strings.TrimSuffix(strings.TrimPrefix(name, zigbee.DefaultBase), zigbee.AvailabilitySuffix) // a filter without wildcards names the topic
+	if kind != "client" && len(r.others) > 0 { // a filter without wildcards names the topic
+		short := strings.TrimSuffix(strings.TrimPrefix(name, zigbee.DefaultBase), zigbee.AvailabilitySuffix)
 		if i, ok := r.others["zigbee:"+short]; ok {
 			return i
 		}

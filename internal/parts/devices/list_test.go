@@ -200,7 +200,8 @@ func TestClientsOfAUser(t *testing.T) {
 			if c.left == 0 {
 				j.addSession(&snapshot.Client{ID: c.id, User: "u", Connected: true, Since: began.Unix()}, nil)
 			} else {
-				j.addVisit(&visits.Visit{Client: c.id, User: "u", Began: began.UnixMilli(), Ended: r.at.Add(-c.left).UnixMilli(), Steady: true})
+				ended := r.at.Add(-c.left).UnixMilli()
+				j.addVisit(&visits.Visit{Client: c.id, User: "u", Began: began.UnixMilli(), Ended: ended, Steady: true})
 			}
 		}
 		j.settle("u", j.several["u"])

@@ -87,7 +87,8 @@ func TestUnitsAreOnlyThoseThatAreStated(t *testing.T) {
 
 func TestDoorsAndBatteries(t *testing.T) {
 	definition := new(zigbee.Definition)
-	showsInList(t, definition, "contact closed, battery 100", `z/door {"battery":100,"contact":true,"device_temperature":21,"voltage":3025}`)
+	showsInList(t, definition, "contact closed, battery 100",
+		`z/door {"battery":100,"contact":true,"device_temperature":21,"voltage":3025}`)
 	showsInList(t, definition, "contact open, battery_low true low", `z/door {"battery_low":true,"contact":false}`)
 	showsInList(t, nil, "contact true", `door {"contact":true}`)
 	const climate = `t {"battery":12,"humidity":50,"pressure":990,"temperature":20}`

@@ -151,7 +151,7 @@ func (f *Feed) Start(h *recorder.Store, queue string, c history.Settings, dir st
 	}
 }
 
-// RecallAlarms adds stored alarms, or those of another node. Only the history can end them, so it must keep their topics.
+// RecallAlarms adds stored alarms, or those of another node, on topics of the history. Nothing could end other alarms.
 func (f *Feed) RecallAlarms(all []current.Memo) {
 	keeps := f.settings().Keeps
 	f.Recall(slices.DeleteFunc(all, func(m current.Memo) bool { return !keeps(m.Topic) }))
@@ -229,7 +229,7 @@ func (f *Feed) offer(p *packet.Publish, stamp store.Stamp) {
 	}
 }
 
-// FindValues returns the values of some devices. After a partial refill, a device may have sent more than the table knows.
+// FindValues returns the values of some devices. After a partial refill, the table may lack some.
 func (f *Feed) FindValues(wanted ...current.Selection) []current.Found {
 	all := f.Find(wanted...)
 	isRetained := func(v current.Value) bool { return v.Source.IsRetained() }

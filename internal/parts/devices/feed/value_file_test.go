@@ -206,7 +206,8 @@ func TestARepeatIsNoSignOfLifeAfterARestart(t *testing.T) {
 		var first time.Time
 		for _, name := range []string{"door", "gate"} { // a rename repeats the state
 			list := fmt.Appendf(nil, `[{"friendly_name":%q,"ieee_address":"0x1","type":"EndDevice"}]`, name)
-			s.check(s.broker.Publish(s.t.Context(), broker.Message{Topic: zigbee.DefaultBase + zigbee.ListTopic, Payload: list, Retain: true}))
+			m := broker.Message{Topic: zigbee.DefaultBase + zigbee.ListTopic, Payload: list, Retain: true}
+			s.check(s.broker.Publish(s.t.Context(), m))
 			s.check(s.broker.Publish(s.t.Context(), broker.Message{Topic: zigbee.DefaultBase + name, Payload: []byte("{}"), Retain: true}))
 			time.Sleep(time.Second)
 			s.restart(func() {})
