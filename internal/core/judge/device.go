@@ -50,7 +50,7 @@ func (a Attention) String() string {
 type Facts struct {
 	// Reported is the state reported by the device's connection, gateway or state message: Online, Offline, Never or
 	// Unknown. It is Heard for a device that is known only through a probe on its messages.
-	Reported     State
+	Reported State
 	Since    int64 // when the state in Reported began
 	LastSeen int64 // the end of its last connection, or its last message
 

@@ -98,8 +98,9 @@ func (r *roster) lastingAddresses(e *entry) []string {
 	return each(g.detectors, func(i int32) string { return gatewayOfPrefix + r.all[i].details.address })
 }
 
-// watchedDeclarers returns the clients that have declared a detector by which a watch knows its gateway.
-func (a *API) watchedDeclarers() map[string]bool {
+// gatewayClients returns the clients that declare or send for the users of gateways whose watches know them by a
+// detector.
+func (a *API) gatewayClients() map[string]bool {
 	addresses := map[string]bool{}
 	for _, p := range a.storedProbes() {
 		if address, isGateway := strings.CutPrefix(p.Address, gatewayOfPrefix); isGateway {
@@ -109,10 +110,16 @@ func (a *API) watchedDeclarers() map[string]bool {
 	if len(addresses) == 0 || a.values == nil {
 		return nil
 	}
+	devices := a.values.Index().Devices
+	users := map[string]bool{}
+	for _, d := range devices {
+		users[d.From.User] = users[d.From.User] || isWatched(d, addresses)
+	}
 	clients := map[string]bool{}
-	for _, d := range a.values.Index().Devices {
-		if isWatched(d, addresses) {
+	for _, d := range devices {
+		if users[d.From.User] && len(d.Entities) > 0 {
 			clients[d.From.Client] = true
+			clients[a.values.SenderAt(d.Entities[0].Topic).Client] = true
 		}
 	}
 	return clients

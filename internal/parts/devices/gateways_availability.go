@@ -7,6 +7,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
 	"github.com/myelin-mqtt/myelin/internal/observe/declared"
+	"github.com/myelin-mqtt/myelin/internal/parts/devices/visits"
 )
 
 // A gateway may stay connected when its radio fails, and only set an availability that its devices share to offline, as
@@ -127,25 +128,24 @@ func (j *declaredJoin) overruleLateWills(gateway *entry, devices []entry) {
 	}
 }
 
-// endedOldConnection reports whether another connection of a gateway's user ended at a time, in Unix seconds. The first
-// seconds do not count, because the gateway then announces its dead devices.
+// endedOldConnection reports whether an earlier connection of a gateway's user broke at a time, in Unix seconds. The
+// first seconds do not count, because the gateway then announces its dead devices.
 func (j *declaredJoin) endedOldConnection(gateway *entry, at int64) bool {
 	const startTime = 5
-	if at-gateway.connectedAt() < startTime {
-		return false
-	}
-	return slices.ContainsFunc(j.departures()[gateway.User], func(end int64) bool { return max(end-at, at-end) <= 1 })
+	return at-gateway.connectedAt() >= startTime && slices.ContainsFunc(j.breaks()[gateway.User], func(v *visits.Visit) bool {
+		return v.Began/1000 < gateway.connectedAt() && time.UnixMilli(v.Ended).Sub(timeOf(at)).Abs() < 2*time.Second
+	})
 }
 
-// findDepartures returns when the absent clients of each user left, in Unix seconds.
-func (r *roster) findDepartures() map[string][]int64 {
-	ends := map[string][]int64{}
-	for i := range r.all {
-		if e := &r.all[i]; e.ID != "" && !e.Connected {
-			ends[e.User] = append(ends[e.User], e.reported.lastSeen)
+// brokenVisits returns the last connections that ended with a will, by user.
+func (a *API) brokenVisits() map[string][]*visits.Visit {
+	byUser := map[string][]*visits.Visit{}
+	for _, v := range a.visits.Copy() {
+		if isBroken(v.Cause) {
+			byUser[v.User] = append(byUser[v.User], v)
 		}
 	}
-	return ends
+	return byUser
 }
 
 // mayBeOldWill reports whether an "offline" of a connected gateway may be the will of an earlier connection. If it is

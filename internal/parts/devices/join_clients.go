@@ -42,7 +42,7 @@ func (a *API) addClients(r *roster, s *api.Server) (gateways map[string]*visits.
 	j := clientJoin{roster: r, table: a.table, several: map[string][]int32{}, visits: map[int32]*visits.Visit{}}
 	j.probes = a.storedProbes()
 	j.lastOfGateway = gateways
-	j.watchedDeclarers = a.watchedDeclarers()
+	j.gatewayClients = a.gatewayClients()
 	isOwn := hidden.Get(s.Broker()).IsOwnClient
 	hidden.Get(s.Broker()).EachClient(func(c *snapshot.Client) {
 		if !isOwn(c.ID) {
@@ -83,8 +83,8 @@ type clientJoin struct {
 	several map[string][]int32      // the clients of the users that have more than one
 	visits  map[int32]*visits.Visit // of the entries that have no session
 
-	lastOfGateway    map[string]*visits.Visit // the last connection of each zigbee2mqtt, by base topic
-	watchedDeclarers map[string]bool          // see API.watchedDeclarers
+	lastOfGateway  map[string]*visits.Visit // the last connection of each zigbee2mqtt, by base topic
+	gatewayClients map[string]bool          // see API.gatewayClients
 
 	unvisited []int32 // some absent sessions of stored users of which no connection is known
 }
@@ -172,15 +172,23 @@ func (j *clientJoin) settle(user string, some []int32) {
 		}
 		return since, since
 	}
+	isLater := func(i, other int32) bool {
+		from, to := span(i)
+		otherFrom, otherTo := span(other)
+		return to > otherTo || (to == otherTo && from < otherFrom)
+	}
 	sessions := 0
 	latest := some[0]
+	lastGateway := int32(-1)
 	for _, i := range some {
 		if j.all[i].session {
 			sessions++
 		}
-		from, to := span(i)
-		if bestFrom, bestTo := span(latest); cmp.Or(cmp.Compare(to, bestTo), cmp.Compare(bestFrom, from)) > 0 {
+		if isLater(i, latest) {
 			latest = i
+		}
+		if j.gatewayClients[j.all[i].ID] && (lastGateway < 0 || isLater(i, lastGateway)) {
+			lastGateway = i
 		}
 	}
 	latestFrom, _ := span(latest)
@@ -191,7 +199,7 @@ func (j *clientJoin) settle(user string, some []int32) {
 		}
 		beside := i != latest && v.Ended-max(v.Began, latestFrom) >= longOverlap.Milliseconds()
 		_, isWatched := j.probes[monitor.WatchPrefix+"client:"+v.Client]
-		isWatched = isWatched || j.watchedDeclarers[v.Client] // the watch of a gateway follows it to a new client ID
+		isWatched = isWatched || i == lastGateway // the watch of a gateway follows it to a new client ID
 		if v.Gateway != "" {
 			isWatched = v == j.lastOfGateway[v.Gateway]
 		}
