@@ -17,7 +17,7 @@ import { brokerVerdict, otherProbes, verdict } from './now-verdict.js'
 
 export default view({
   title: 'Now',
-  style: ['now', 'probes'],
+  style: ['now', 'now-values', 'probes'],
   needs: (_, memory) => ({
     ...concernQueries,
     probes: probeQueries().probes,
