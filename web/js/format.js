@@ -117,8 +117,8 @@ export function name(text, most = 200) {
 // eslint-disable-next-line no-control-regex
 export const withoutColors = (text) => text.replace(/\x1b\[[\d;]*m/g, '')
 
-/** A payload as one line. @param {string} text @param {number} most characters */
-export const oneLine = (text, most) => name(withoutColors(text).replace(/\s+/g, ' '), most)
+/** A payload as one line, without the final NUL of a C string. @param {string} text @param {number} most characters */
+export const oneLine = (text, most) => name(withoutColors(text).replace(/\0$/, '').replace(/\s+/g, ' '), most)
 
 /** Parses JSON, and returns undefined if the text is invalid. @param {string | null} text */
 export function parseJSON(text) {

@@ -218,8 +218,3 @@ func (r *Reading) IsAtMost(limit float64) bool {
 	x, err := strconv.ParseFloat(r.Text, 64)
 	return r.Numeric && err == nil && x <= limit
 }
-
-// ContactMeaning returns "open" or "closed" for a value of zigbee2mqtt's field `contact`, or "" for other text.
-func ContactMeaning(text string) string {
-	return map[string]string{"true": "closed", "false": "open"}[text]
-}

@@ -165,7 +165,7 @@ func (m *Message) matchItems(now time.Time) (all []*item) {
 			it = m.newItem(max(rankCritical, m.rank()), x.Device, valueWords(x), "", since)
 			others = it
 		default:
-			others.details = append(others.details, oneLine(x.String())+".")
+			others.details = append(others.details, oneLine(x.Device+": "+x.Readable())+".")
 			continue
 		}
 		it.link = m.linkTo(x.DeviceID)
@@ -222,7 +222,7 @@ func (m *Message) endItem(x probe.Match, now time.Time) *item {
 	return it
 }
 
-func valueWords(x probe.Match) string { return ": " + shorten(oneLine(x.Words), maxBrief) }
+func valueWords(x probe.Match) string { return ": " + shorten(oneLine(x.Readable()), maxBrief) }
 
 // sentence adds a capital letter and a full stop to a text that is not empty.
 func sentence(s string) string {

@@ -102,7 +102,7 @@ func TestWordsForAPhone(t *testing.T) {
 		},
 		{
 			[]Message{aboutValues(Firing, alarm("door", "battery_low"), alarm("gate", "battery_low"))},
-			"door: battery_low is true (and 1 more device)", "Since 07:49 CET.\ngate: battery_low is true.",
+			"door: Battery is low (and 1 more device)", "Since 07:49 CET.\ngate: Battery is low.",
 		},
 		{summarized, "plug-0 is offline", "Since 07:39 CET.\nAlso, plug-1 is offline. Call Ann"},
 		{

@@ -30,6 +30,8 @@ type Declarations interface {
 	PayloadField(key, topic string) string
 	// Meaning returns what a text of a field stands for, such as open for on, or "".
 	Meaning(field, text string) string
+	// Class returns the device class that can serve as the label of a field, or "".
+	Class(field string) string
 	// TextAt returns what a text of a field has become by now without a further message, and since when.
 	TextAt(field, text string, sent, now time.Time) (_ string, since time.Time)
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"hash/fnv"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -39,6 +40,7 @@ type Match struct {
 	Until    time.Time `json:"until,omitzero"` // set once the match has ended
 
 	noted time.Time // when the match was ended
+	class string    // see Declarations.Class
 }
 
 // Quantity returns what the rule knows the value by.
@@ -53,6 +55,28 @@ func (m Match) IsSameValue(other Match) bool {
 
 // String returns the device and the words.
 func (m Match) String() string { return m.Device + ": " + m.Words }
+
+// wordsPattern finds the name and the state in the results of badWords and goodWords.
+var wordsPattern = regexp.MustCompile(`(?s)^(no |)(.+?)( is | has been | has come )([^,]*)(.*)$`)
+
+// Readable returns Words with the label of the value and its meaning, in place of the raw ones.
+func (m Match) Readable() string {
+	parts := wordsPattern.FindStringSubmatch(m.Words)
+	switch {
+	case m.Until.IsZero() && m.Hazard() != "":
+		return reading.ReadableName("", strings.TrimPrefix(m.Hazard(), "a "), "") + " detected"
+	case parts == nil || slices.Contains(endsWithoutRecovery, m.Words):
+		return m.Words
+	}
+	parts[2] = reading.ReadableName(m.Device, parts[2], m.class)
+	value := reading.Reading{Quantity: m.Quantity()}
+	value.Text, _, _ = strings.Cut(parts[4], " ")
+	parts[4] = cmp.Or(value.Meaning(), parts[4])
+	if strings.HasPrefix(m.Topic, "zigbee2mqtt") {
+		parts[4] = cmp.Or(reading.ZigbeeMeaning(m.Field, value.Text), parts[4])
+	}
+	return strings.Join(parts[1:], "")
+}
 
 // Finding is what a rule has found.
 type Finding struct {
@@ -215,6 +239,7 @@ func (p *Probe) matchOf(d *device) Match {
 	}
 	if p.declarations != nil && reading.IsDeclared(o.Field) {
 		m.Key = o.Field
+		m.class = p.declarations.Class(o.Field)
 		m.Field = p.declarations.PayloadField(o.Field, o.Topic)
 	}
 	return m
@@ -264,7 +289,7 @@ func (p *Probe) goodWords(o *observation) string {
 // describe adds the meaning or the unit to a value.
 func (o *observation) describe(text string) string {
 	isContact := o.Field == "contact" && strings.HasPrefix(o.Topic, "zigbee2mqtt")
-	if meaning := reading.ContactMeaning(text); isContact && meaning != "" {
+	if meaning := reading.ZigbeeMeaning(o.Field, text); isContact && meaning != "" {
 		return text + " (" + meaning + ")"
 	}
 	if text == "" || o.Unit == "" {

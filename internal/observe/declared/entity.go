@@ -106,14 +106,6 @@ func (e *Entity) UnreadHazard() string {
 // IsAvailability reports whether the entity is no value of its own.
 func (e *Entity) IsAvailability() bool { return e.Component == availability }
 
-// stateWords has the words for On and Off, by class.
-var stateWords = map[string][2]string{
-	"door": {"open", "closed"}, "garage_door": {"open", "closed"}, "opening": {"open", "closed"}, "window": {"open", "closed"},
-	"smoke": {"detected", "clear"}, "gas": {"detected", "clear"}, "carbon_monoxide": {"detected", "clear"},
-	"motion": {"detected", "clear"}, "occupancy": {"detected", "clear"}, "moisture": {"wet", "dry"}, "battery": {"low", "normal"},
-	"connectivity": {"connected", "disconnected"}, "lock": {"unlocked", "locked"}, "problem": {"problem", "ok"},
-}
-
 // namedStates replace On and Off in the components that have further states.
 var namedStates = map[string][2]string{"lock": {"locked", "unlocked"}, "cover": {"open", "closed"}}
 
@@ -122,10 +114,24 @@ func (e *Entity) IsBinary() bool { return e.On != "" && namedStates[e.Component]
 
 // Meaning returns what a text stands for, such as open for On, or "".
 func (e *Entity) Meaning(text string) string {
-	if i := slices.Index([]string{On, Off}, text); i >= 0 && e.Component == "binary_sensor" {
-		return stateWords[e.Class][i]
+	if (text == On || text == Off) && e.Component == "binary_sensor" {
+		return reading.StateWord(e.Class, text == On)
 	}
 	return ""
+}
+
+// ClassAmong returns the class that can serve as the entity's label, or "" if another entity of its device has the same.
+func (e *Entity) ClassAmong(all []*Entity) string {
+	class := func(x *Entity) string {
+		if x.Component == "binary_sensor" {
+			return cmp.Or(binaryKinds[x.Class], x.Class)
+		}
+		return x.Class
+	}
+	if slices.ContainsFunc(all, func(other *Entity) bool { return other.Field != e.Field && class(other) == class(e) }) {
+		return ""
+	}
+	return class(e)
 }
 
 // Pulse returns the time after which On ends by itself, or 0.

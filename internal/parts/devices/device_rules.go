@@ -3,6 +3,7 @@ package devices
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/myelin-mqtt/myelin/internal/base/reading"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
@@ -71,6 +72,7 @@ func (a *API) rulesOf(r *roster, e *entry) []DeviceRule {
 		}
 		if x.All == "" && i >= 0 {
 			x.Value = values[i].Name
+			x.Text = strings.Replace(x.Text, x.Value, values[i].Label, 1)
 		}
 		switch {
 		case p.Device != "":

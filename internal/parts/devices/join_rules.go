@@ -76,10 +76,10 @@ func (a *API) isUnheardAlarm(rule monitor.StoredProbe, m *probe.Match) bool {
 
 // addMatch adds a match and its finding. A critical match takes the place of the alarm that the same value gives.
 func (x *details) addMatch(rule *monitor.RuleState, m *probe.Match, isAlarm bool) {
-	x.matches = append(x.matches, DeviceMatch{rule.Probe, m.Words, rule.Severity, m.Since.UTC(), m.Device})
+	x.matches = append(x.matches, DeviceMatch{rule.Probe, m.Readable(), rule.Severity, m.Since.UTC(), m.Device})
 	f := judge.Finding{
 		Trouble: judge.MatchesRule, Topic: m.Topic, Count: 1, Since: m.Since.UTC(), Last: m.Since.UTC(), Probe: rule.Probe,
-		Condition: rule.Condition, Warning: rule.Severity == "warning", Found: cause.Words{Seen: m.Words},
+		Condition: rule.Condition, Warning: rule.Severity == "warning", Found: cause.Words{Seen: m.Readable()},
 	}
 	hazard := m.Quantity().Hazard()
 	i := slices.IndexFunc(x.findings, func(a judge.Finding) bool {

@@ -349,7 +349,7 @@ func TestAMatchGivesAttention(t *testing.T) {
 		shows("boiler", "online value: Temperature is 81, above 70 [Temperature is above 70: matches]")
 		shows("chest", "online  [Temperature is above 70: ok]")
 		const detectors = " [a detector reports smoke, gas, carbon monoxide or a leak: matches]"
-		shows("cellar", "heard value: water_leak is true"+detectors)
+		shows("cellar", "heard value: Leak detected"+detectors)
 		shows("zigbee", "online "+detectors)
 		list, err := h.api.list(t.Context(), h.server, &listIn{Show: "all", Flat: true, Limit: 50})
 		h.check(err)

@@ -148,6 +148,9 @@ func (t DeviceTimeline) Text() string {
 		if v.Min != nil {
 			span = fmt.Sprint(*v.Min, "\t", *v.Max)
 		}
+		if v.Key == "" && v.Meaning != "" && !strings.HasPrefix(v.Meaning, v.Value) { // a rule needs the raw value
+			v.Meaning = v.Value + " (" + v.Meaning + ")"
+		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n",
 			phrase.Printable(v.Name), phrase.Printable(v.spelledOut().Value), span,
 			v.At.Format(time.RFC3339), phrase.Printable(v.Topic))

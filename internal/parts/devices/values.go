@@ -32,6 +32,7 @@ type DeviceValue struct {
 	Field  string `json:"field,omitempty" show:"json" doc:"For a rule: the path without a vendor's envelope. Absent if the value is the whole payload. A discovered value without a unique path has its key here."`
 	Key    string `json:"key,omitempty" show:"json" doc:"Identifies a discovered value. A rule with this as its field compares the result of the template."`
 
+	Label   string `json:"label" show:"json" doc:"A readable form of the name, as the web UI shows it. Rules do not accept it."`
 	Unit    string `json:"unit,omitempty" show:"json" doc:"Only if a declaration, the payload or the list of zigbee2mqtt states it, or if it is fixed in Tasmota or Shelly."`
 	Meaning string `json:"meaning,omitempty" show:"json" doc:"What the value stands for, such as closed for true."`
 	Low     bool   `json:"low,omitempty" show:"json" doc:"The value says that the battery is low."`

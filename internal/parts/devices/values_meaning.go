@@ -35,6 +35,8 @@ func newSeries(v *current.Value) DeviceSeries {
 		latest.Meaning = outputWords[v.Text]
 	case latest.Name == "state" && strings.HasPrefix(v.Field, "input:"): // a Shelly's wall switch, not its relay
 		latest.Name = "input"
+	default:
+		latest.Meaning = v.Meaning()
 	}
 	return DeviceSeries{
 		DeviceValue: latest, Numeric: v.Numeric, mayBeLow: v.IsLowBattery(true), failed: v.Failed, older: v.Text, last: v.At.UnixMilli(),
@@ -58,9 +60,7 @@ func (s *DeviceSeries) addRemark(text string) {
 func (s *DeviceSeries) interpret(exposed zigbee.Field) {
 	s.Unit = cmp.Or(s.Unit, exposed.Unit)
 	s.Low = s.mayBeLow
-	if cmp.Or(exposed.Name, s.Field) == "contact" {
-		s.Meaning = reading.ContactMeaning(s.Value)
-	}
+	s.Meaning = cmp.Or(reading.ZigbeeMeaning(cmp.Or(exposed.Name, s.Field), s.Value), s.Meaning)
 }
 
 // distinguish gives different names to series that have the same name.

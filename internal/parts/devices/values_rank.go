@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/base/reading"
 	"github.com/myelin-mqtt/myelin/internal/parts/devices/zigbee"
 )
 
@@ -98,6 +99,13 @@ func (e *entry) ranked(all []DeviceSeries) []DeviceSeries {
 	}
 	markSuperseded(all)
 	distinguish(all)
+	for i, s := range all {
+		class := ""
+		if s.entity != nil {
+			class = s.entity.ClassAmong(e.declared().entities)
+		}
+		all[i].Label = reading.ReadableName(e.name, s.Name, class)
+	}
 	slices.SortFunc(all, func(a, b DeviceSeries) int {
 		if a.rank == b.rank && a.superseded != b.superseded {
 			if a.superseded {

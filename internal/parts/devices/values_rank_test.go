@@ -89,7 +89,7 @@ func TestDoorsAndBatteries(t *testing.T) {
 	definition := new(zigbee.Definition)
 	showsInList(t, definition, "contact closed, battery 100",
 		`z/door {"battery":100,"contact":true,"device_temperature":21,"voltage":3025}`)
-	showsInList(t, definition, "contact open, battery_low true low", `z/door {"battery_low":true,"contact":false}`)
+	showsInList(t, definition, "contact open, battery_low low low", `z/door {"battery_low":true,"contact":false}`)
 	showsInList(t, nil, "contact true", `door {"contact":true}`)
 	const climate = `t {"battery":12,"humidity":50,"pressure":990,"temperature":20}`
 	showsInList(t, definition, "temperature 20, humidity 50, battery 12 low", climate)
@@ -131,10 +131,10 @@ func TestEqualNamesStayApart(t *testing.T) {
 
 func TestAlarmsComeFirst(t *testing.T) {
 	definition := new(zigbee.Definition)
-	showsInList(t, definition, "water_leak true alarm, smoke false, contact closed", `z/a {"contact":true,"smoke":false,"water_leak":true}`)
-	showsInList(t, definition, "carbon_monoxide true alarm, gas true alarm, smoke true alarm",
+	showsInList(t, definition, "water_leak wet alarm, smoke clear, contact closed", `z/a {"contact":true,"smoke":false,"water_leak":true}`)
+	showsInList(t, definition, "carbon_monoxide detected alarm, gas detected alarm, smoke detected alarm",
 		`z/a {"battery":1,"carbon_monoxide":true,"gas":true,"smoke":true}`)
-	showsInList(t, nil, "smoke true alarm, battery 90%", `s/status/devicepower:0 {"battery":{"percent":90}}`,
+	showsInList(t, nil, "smoke detected alarm, battery 90%", `s/status/devicepower:0 {"battery":{"percent":90}}`,
 		`s/status/smoke:0 {"alarm":true}`)
 	showsInList(t, definition, "gas 1", `z/meter {"gas":1}`)
 }

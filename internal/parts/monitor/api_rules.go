@@ -19,6 +19,7 @@ type MatchInfo struct {
 	Key      string    `json:"key,omitempty" doc:"Identifies a discovered value."`
 	Value    string    `json:"value,omitempty"`
 	Words    string    `json:"words" doc:"The value and the limit, as a sentence."`
+	Text     string    `json:"text" doc:"The same sentence with a readable label and value, as the web UI shows it."`
 	Since    time.Time `json:"since"`
 }
 
@@ -33,7 +34,7 @@ type Concerned struct {
 func concerned(id string, devices int, matches []probe.Match) Concerned {
 	c := Concerned{DeviceID: id, Matching: devices}
 	for _, m := range matches {
-		c.Matches = append(c.Matches, MatchInfo{m.Device, m.DeviceID, m.Topic, m.Field, m.Key, m.Value, m.Words, m.Since})
+		c.Matches = append(c.Matches, MatchInfo{m.Device, m.DeviceID, m.Topic, m.Field, m.Key, m.Value, m.Words, m.Readable(), m.Since})
 	}
 	if id == "" && devices == 1 && len(matches) > 0 {
 		c.DeviceID = matches[0].DeviceID

@@ -69,21 +69,34 @@ export function longState(it, now) {
 }
 
 /** A value with its unit, or the word that it stands for. @param {Value} it */
-export const valueText = ({ value = '', meaning, unit }) =>
-  name(meaning ?? (unit ? `${value} ${unit}` : value), 40)
+export function valueText({ value = '', meaning, unit }) {
+  const text = name(meaning ?? [value, unit].filter(Boolean).join(' '), 40)
+  if (!meaning && !/^(on|off)$/i.test(text)) return text
+  return text.replace(/^[a-z]+/i, (word) =>
+    word === 'ok' ? 'OK' : word[0].toUpperCase() + word.slice(1).toLowerCase(),
+  )
+}
 
-/** "Alarm: water leak". @param {Value} it */
-export const alarmText = (it) => `Alarm: ${name(it.name.replaceAll('_', ' '), 40)}`
+/** "Leak detected". @param {Value} it */
+export const alarmText = (it) =>
+  /\balarm\b|detected/i.test(it.label) ? name(it.label, 40) : `${name(it.label, 40)} detected`
 
-/** "battery low: 8 %". @param {Value} it */
-export const batteryText = (it) =>
-  it.name.endsWith('_low') ? 'battery low' : `battery low: ${valueText(it)}`
+/** "Battery low: 8 %". @param {Value} it */
+export const batteryText = (it) => (isNumber(it) ? `Battery low: ${valueText(it)}` : 'Battery low')
+
+/** @param {Value} it */
+const isNumber = ({ value }) => value !== '' && Number.isFinite(Number(value))
+
+/** Whether a value is a number or a short state, rather than a payload that Myelin cannot interpret. @param {Value} it */
+export const isReading = (it) =>
+  !it.raw && (isNumber(it) || it.meaning !== undefined || !/^.{33}|\d{9}|[\p{Cc}{}]/su.test(it.value))
 
 /** Whether a list must show the age of a value. @param {Value} it @param {Date} now */
 export const isOld = (it, now) => secondsSince(it.at, now) >= 3600
 
 /** Values for a row of a list. If all are equally old, their age is given once. @param {Value[]} all @param {Date} now */
 export function valueList(all, now) {
+  if (!all.length) return []
   const alike = all.every((it) => isOld(it, now) && age(it.at, now) === age(all[0].at, now))
   return [
     all.map((it, i) => [
@@ -99,7 +112,7 @@ export function valueList(all, now) {
 function labelled(it) {
   if (it.alarm) return state('failing', alarmText(it))
   if (it.low) return state('warning', batteryText(it))
-  return h('span.reading', h('span.soft.name', shortLabel(it.name)), ' ', h('span.name', valueText(it)))
+  return h('span.reading', h('span.soft.name', shortLabel(it.label)), ' ', h('span.name', valueText(it)))
 }
 
 /** A text of the API as a sentence. @param {string} text */

@@ -17,8 +17,11 @@ export const matchLink = ({ device, device_id: id, topic }, page) =>
     ? deviceLink(page, { id, name: device })
     : h('a.name', { href: page.link('topics', { topic }) }, name(device, 256))
 
+/** The value and the limit of a match. @param {Match} it */
+export const matchWords = (it) => h('span.name', name(it.text, 300))
+
 /** "freezer: Temperature is -9.5 °C, above -15". @param {Match} it @param {Page} page */
-export const matchText = (it, page) => [matchLink(it, page), ': ', h('span.name', name(it.words, 300))]
+export const matchText = (it, page) => [matchLink(it, page), ': ', matchWords(it)]
 
 /**
  * Lists the first matches as sentences, and counts the rest.

@@ -30,7 +30,7 @@ const threePeriods = (value) => Math.ceil((3 * (value.usual_period ?? 0)) / 60) 
 
 /** @param {Device} it @param {Value} value @param {Page} page */
 function ruleDialog(it, value, page) {
-  const label = name(value.name, 40)
+  const label = name(value.label, 40)
   const conditions = {
     ...(value.numeric && { above: 'is above', below: 'is below' }),
     is: 'is',

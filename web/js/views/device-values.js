@@ -3,9 +3,9 @@ import { address, explain } from '../api.js'
 import { number } from '../charts/lines.js'
 import { times } from '../charts/scale.js'
 import { h } from '../dom.js'
-import { asSentence, count, moment, name } from '../format.js'
+import { asSentence, count, moment, name, oneLine } from '../format.js'
 import { linkButton } from '../parts/controls.js'
-import { fibre, gapsOf, isOnline, onlineBasis, shortLabel, valueText } from '../parts/device.js'
+import { fibre, gapsOf, isOnline, isReading, onlineBasis, shortLabel, valueText } from '../parts/device.js'
 import { options } from '../parts/head.js'
 import { ask, every } from '../parts/question.js'
 import { state } from '../parts/state.js'
@@ -14,6 +14,7 @@ import { block } from './device-block.js'
 import { ruleButton } from './device-rule.js'
 
 /** @import { Answer } from '../api.js' */
+/** @import { Value } from '../parts/device.js' */
 /** @import { Page } from '../view.js' */
 /** @import { Device } from './device.js' */
 /** @typedef {Answer<'/devices/{device}/timeline'>} Timeline */
@@ -57,8 +58,8 @@ function charts(it, timeline, page) {
   }
   /** @param {Timeline['values'][number]} series */
   function row(series) {
-    const { name: label, topic, path, numeric, min = 0, max = 0, points = [], changes = [] } = series
-    const value = valueText(series)
+    const { label, topic, path, numeric, min = 0, max = 0, points = [], changes = [] } = series
+    const value = isReading(series) ? valueText(series) : '–'
     return h(
       'div.value',
       {
@@ -69,7 +70,7 @@ function charts(it, timeline, page) {
         'p',
         h(
           'a.small.soft.name',
-          { href: page.link('topics', { topic, field: path }), title: name(label) },
+          { href: page.link('topics', { topic, field: path }), title: name(series.name) },
           shortLabel(label),
         ),
         h(
@@ -93,6 +94,7 @@ function charts(it, timeline, page) {
           data: { ...axis, lines: linesOf(points, gaps), marks: changes },
         }),
       ruleButton(it, series, page),
+      rawForm(series),
     )
   }
   return [
@@ -138,6 +140,13 @@ function charts(it, timeline, page) {
     !history && h('p.note', 'The broker keeps no history, so only live values appear.'),
     incomplete && h('p.note', asSentence(name(incomplete, 300))),
   ]
+}
+
+/** The name and the value as `ctl device watch` takes them, where they differ from what is shown. @param {Value} it */
+function rawForm(it) {
+  const isShown = isReading(it) && (it.meaning ?? it.value).startsWith(it.value)
+  if (it.name === it.label && isShown) return null
+  return h('code.raw.soft.name', name(it.name), !isShown && ` = ${oneLine(it.value, 100)}`)
 }
 
 /**

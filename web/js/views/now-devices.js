@@ -4,10 +4,10 @@ import { h } from '../dom.js'
 import { age, count, name, secondsSince } from '../format.js'
 import {
   alarmText,
-  batteryText,
   isCritical,
   isOld,
   isOnline,
+  isReading,
   shortLabel,
   valueText,
   wordOf,
@@ -21,6 +21,7 @@ import { some } from './now-concerns.js'
 
 /** @import { Params } from '../api.js' */
 /** @import { Devices } from '../concerns.js' */
+/** @import { Content } from '../dom.js' */
 /** @import { Row, Value } from '../parts/device.js' */
 /** @import { State } from '../parts/state.js' */
 /** @import { Page } from '../view.js' */
@@ -70,29 +71,33 @@ export function notOnline(devices, listed, page) {
   )
 }
 
-/** Shows the first value of each device, by name. Devices without one come last. @param {Row[]} listed @param {Page} page */
+/** Shows the first value of each device, by name. One line below names those without a value. @param {Row[]} listed @param {Page} page */
 export function latestValues(listed, page) {
-  const cells = listed.filter((it) => hasCell(it, page.now))
-  cells.sort(
-    (a, b) =>
-      Number(!firstValue(a)) - Number(!firstValue(b)) ||
-      a.name.localeCompare(b.name, 'en', { numeric: true }),
-  )
+  const present = listed.filter((it) => isPresent(it, page.now))
+  present.sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }))
+  const cells = present.flatMap((it) => cell(it, page) ?? [])
+  const others = present.filter((it) => !firstValue(it))
   return h(
     'section.online',
     { key: 'online' },
     titled('Latest values', showList(page)),
-    h(
-      'ul.names',
-      cells.map((it) => cell(it, page)),
-    ),
-    listed.length > 0 && !cells.length && h('p.empty.soft', 'Values appear here when a device is online.'),
+    h('ul.names', cells),
+    others.length > 0 &&
+      h(
+        'p.others',
+        h('span.soft', cells.length ? 'Also online' : 'Online, without values'),
+        others.map((it) => [' ', nameWithState(it, page)]),
+      ),
+    listed.length > 0 && !present.length && h('p.empty.soft', 'Values appear here when a device is online.'),
   )
 }
 
-/** "Low battery: bath." @param {Row[]} listed @param {Date} now */
+/** "Low battery: bath." It leaves out the devices whose battery is a finding. @param {Row[]} listed @param {Date} now */
 export function lowBatteries(listed, now) {
-  const names = listed.filter((it) => hasCell(it, now) && lowBattery(it)).map((it) => it.name)
+  const names = listed
+    .filter((it) => isPresent(it, now) && it.latest?.some(({ low }) => low))
+    .filter((it) => !it.matches?.some(({ text }) => /batter/i.test(text)))
+    .map((it) => it.name)
   return names.length > 0 && h('span.warn', ' Low battery: ', some(names, names.length), '.')
 }
 
@@ -202,10 +207,7 @@ function duration(it, now) {
 }
 
 /** A value that only repeats the device's state does not count. @param {Row} it */
-const firstValue = (it) => it.latest?.find(({ value }) => !/^(online|offline)$/i.test(value))
-
-/** @param {Row} it */
-const lowBattery = (it) => it.latest?.find(({ low }) => low)
+const firstValue = (it) => it.latest?.find((one) => isReading(one) && !/^(online|offline)$/i.test(one.value))
 
 /**
  * Of the devices that are not online, only those that are expected back keep their value: a dead detector must not
@@ -214,35 +216,47 @@ const lowBattery = (it) => it.latest?.find(({ low }) => low)
  * @param {Row} it
  * @param {Date} now
  */
-const hasCell = (it, now) => isOnline(it) || (markOf(it, now) === 'maintenance' && Boolean(firstValue(it)))
+const isPresent = (it, now) => isOnline(it) || (markOf(it, now) === 'maintenance' && Boolean(firstValue(it)))
 
-/** @param {Row} it @param {Page} page */
-function cell(it, page) {
-  const { words } = presence(it, page.now)
+/** A link to a device. Screen readers get its state in words. @param {Row} it @param {Page} page @param {Content} [value] */
+function nameWithState(it, page, value) {
   const mark = markOf(it, page.now)
-  const value = firstValue(it)
-  const battery = lowBattery(it)
-  const dated = value && (!isOnline(it) || isOld(value, page.now))
   return h(
-    'li',
-    { key: it.id },
-    h(
-      'a',
-      { href: deviceAddress(page, it.id), class: `is-${mark}` },
-      shape(mark),
-      h('span.name', deviceName(it)),
-      value && h('span.value', reading(value), dated && [' ', h('small.soft', ago(value.at, page.now))]),
-      battery && battery !== value && h('span.value', reading(battery)),
-      h('span', { class: value ? 'unseen' : 'value soft' }, words),
-      it.attention && h('span.unseen', ', needs attention'),
-    ),
+    'a',
+    { href: deviceAddress(page, it.id), class: `is-${mark}`, title: name(it.name) },
+    shape(mark),
+    h('span.name', deviceName(it)),
+    value,
+    h('span.unseen', presence(it, page.now).words, it.attention && ', needs attention'),
   )
 }
 
-/** A unit replaces the label, unless it is %, which could be that of many quantities. @param {Value} it */
-function reading(it) {
-  if (it.alarm) return h('b.fail.name', alarmText(it))
-  if (it.low) return h('small.warn.name', batteryText(it))
-  const needsLabel = !it.unit || it.unit === '%'
-  return [needsLabel && [h('small.soft.name', shortLabel(it.name)), ' '], h('b.name', valueText(it))]
+/** @param {Row} it @param {Page} page */
+function cell(it, page) {
+  const value = firstValue(it)
+  if (!value) return undefined
+  const isDated = !isOnline(it) || isOld(value, page.now)
+  const when = isDated && [' ', h('small.soft', ago(value.at, page.now))]
+  return h('li', { key: it.id }, nameWithState(it, page, h('span.value', reading(value, it.name, when))))
+}
+
+/** @param {Value} it @param {string} device its name @param {Content} when its age, if that matters */
+function reading(it, device, when) {
+  if (it.alarm) return [h('b.fail.name', alarmText(it)), when]
+  return [
+    h('b.name', { class: it.low ? 'warn' : '' }, valueText(it)),
+    when,
+    addsSomething(it, device) && [' ', h('small.soft.name', shortLabel(it.label))],
+  ]
+}
+
+/** Labels that the word for the value makes needless. */
+const obvious = /^(state|switch|output|power|contact|opening|leak|value)$/i
+
+/** Whether the label of a value says more than its unit, its word and the name of its device. @param {Value} it @param {string} device */
+function addsSomething({ label, unit, value, meaning }, device) {
+  if (unit) return unit === '%' // which could be that of many quantities
+  if (obvious.test(label) && (meaning || /^(on|off)$/i.test(value))) return false
+  const words = device.toLowerCase().split(/[^\p{L}\p{N}]+/u)
+  return !words.includes(label.toLowerCase())
 }

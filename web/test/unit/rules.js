@@ -15,7 +15,16 @@ async function requests(type, usual_period) {
   const page = { say() {}, act: (/** @type {unknown[]} */ ...request) => sent.push(request[2]) }
   /** @type {any} */
   const device = { id: 'd', type, can_rule: true, alert: {} }
-  const value = { name: 'T', value: '4', topic: 't', filter: 't', at: '', numeric: true, usual_period }
+  const value = {
+    name: 'T',
+    label: 'T',
+    value: '4',
+    topic: 't',
+    filter: 't',
+    at: '',
+    numeric: true,
+    usual_period,
+  }
   const parent = document.createElement('div')
   draw(parent, ruleButton(device, value, page))
   parent.querySelector('button')?.click()

@@ -13,7 +13,7 @@ import { equal } from './equal.js'
 
 export default {
   'a list shows the age of a value from one hour on'() {
-    const value = { name: 'Power', value: '0', unit: 'W', topic: 't', filter: 't' }
+    const value = { name: 'power', label: 'Power', value: '0', unit: 'W', topic: 't', filter: 't' }
     const all = ['2026-12-20T07:01:00Z', '2026-12-20T05:00:00Z'].map((at) => ({ ...value, at }))
     const place = document.createElement('div')
     draw(place, valueList(all, new Date('2026-12-20T08:00:00Z')))

@@ -65,6 +65,14 @@ func (a ruleDeclarations) Meaning(field, text string) string {
 	return ""
 }
 
+func (a ruleDeclarations) Class(field string) string {
+	x := a.values.Index()
+	if d := x.DeviceOf(field); d != nil {
+		return x.Entity(field).ClassAmong(d.Entities)
+	}
+	return ""
+}
+
 func (a ruleDeclarations) TextAt(field, text string, sent, now time.Time) (_ string, since time.Time) {
 	if e := a.values.Index().Entity(field); e != nil {
 		return e.TextAt(text, sent, now)

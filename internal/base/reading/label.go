@@ -1,0 +1,83 @@
+package reading
+
+import (
+	"cmp"
+	"regexp"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// stateWords has the words for on and off, by device class.
+var stateWords = map[string][2]string{
+	"door": {"open", "closed"}, "garage_door": {"open", "closed"}, "opening": {"open", "closed"}, "window": {"open", "closed"},
+	"smoke": {"detected", "clear"}, "gas": {"detected", "clear"}, "carbon_monoxide": {"detected", "clear"},
+	"motion": {"detected", "clear"}, "occupancy": {"detected", "clear"}, "moisture": {"wet", "dry"}, "battery": {"low", "normal"},
+	"connectivity": {"connected", "disconnected"}, "lock": {"unlocked", "locked"}, "problem": {"problem", "ok"},
+}
+
+// StateWord returns what on or off stands for in a device class, such as open in the class door, or "".
+func StateWord(class string, isOn bool) string {
+	if isOn {
+		return stateWords[class][0]
+	}
+	return stateWords[class][1]
+}
+
+// ZigbeeMeaning returns what true or false stands for in a field of zigbee2mqtt, or "".
+func ZigbeeMeaning(field, text string) string {
+	switch {
+	case text != "true" && text != "false":
+	case field == "contact":
+		return StateWord("door", text == "false")
+	case field == "occupancy" || field == "presence":
+		return StateWord("occupancy", text == "true")
+	}
+	return ""
+}
+
+// Meaning returns what the value of a detector or a battery warning stands for, such as dry, or "".
+func (r *Reading) Meaning() string {
+	switch d := r.Detection(); {
+	case r.Name() == "battery_low" && (r.Text == "true" || r.Text == "false"):
+		return StateWord("battery", r.Text == "true")
+	case d != Calm && d != Alarm:
+		return ""
+	case r.Hazard() == leak:
+		return StateWord("moisture", d == Alarm)
+	default:
+		return StateWord("smoke", d == Alarm)
+	}
+}
+
+// plainWords replaces names and words that are abbreviated, or would lose their capitals.
+var plainWords = map[string]string{
+	"water_leak": "leak", "flood": "leak", "battery_low": "battery", "linkquality": "link quality", "apower": "power",
+	"tc": "temperature", "tf": "temperature", "rh": "humidity", "co": "CO", "co2": "CO2", "pm25": "PM2.5", "rssi": "RSSI",
+	"ac": "AC",
+}
+
+var camelCase = regexp.MustCompile(`(\p{Ll}{2})(\p{Lu}\p{Ll})`)
+
+// ReadableName returns the label of a value, without the name of its device. The device class, which may be "",
+// replaces a name that was not written for people.
+func ReadableName(device, name, class string) string {
+	normalize := strings.NewReplacer("_", " ", "-", " ").Replace
+	if n := len(device) + 1; n > 1 && len(name) > n && strings.EqualFold(normalize(name[:n]), normalize(device+" ")) {
+		name = name[n:]
+	}
+	if class != "" && (strings.Contains(name, "_") || name == strings.ToLower(name) || len(name) <= 3) {
+		name = class
+	}
+	name = cmp.Or(plainWords[strings.ToLower(name)], name)
+	words := strings.Fields(strings.ReplaceAll(camelCase.ReplaceAllString(name, "$1 $2"), "_", " "))
+	for i, word := range words {
+		words[i] = cmp.Or(plainWords[word], word)
+	}
+	label := cmp.Or(strings.Join(words, " "), name)
+	first, size := utf8.DecodeRuneInString(label)
+	if size == 0 || strings.HasPrefix(label, "pH") {
+		return label
+	}
+	return string(unicode.ToUpper(first)) + label[size:]
+}

@@ -1,0 +1,26 @@
+package probe
+
+import (
+	"testing"
+	"time"
+)
+
+func TestAMatchIsReadable(t *testing.T) {
+	const zigbee = "zigbee2mqtt/hall"
+	for want, m := range map[string]Match{
+		"Door is open":                          {Device: "Shed", Words: "Shed_door_state_simple is open", class: "door"},
+		"Battery is low": {Field: "battery_low", Words: "battery_low is true"},
+		"Contact is open":                       {Topic: zigbee, Field: "contact", Words: "contact is false (open)"},
+		"Occupancy has been detected":           {Topic: zigbee, Field: "occupancy", Words: "occupancy has been true"},
+		"Occupancy is true":                     {Topic: "desk", Field: "occupancy", Words: "occupancy is true"},
+		"Soil moisture is 8 %, below 20":        {Words: "soil_moisture is 8 %, below 20"},
+		"no Soil moisture has come for an hour": {Words: "no soil_moisture has come for an hour"},
+		"Leak detected":                         {Topic: zigbee, Field: "water_leak", Value: "true", Words: "water_leak is true"},
+		endRule:                                 {Words: endRule, Until: time.Now()},
+		"a value has come":                      {Words: "a value has come", Until: time.Now()},
+	} {
+		if got := m.Readable(); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
