@@ -9,7 +9,7 @@ func TestAMatchIsReadable(t *testing.T) {
 	const zigbee = "zigbee2mqtt/hall"
 	for want, m := range map[string]Match{
 		"Door is open":                          {Device: "Shed", Words: "Shed_door_state_simple is open", class: "door"},
-		"Battery is low": {Field: "battery_low", Words: "battery_low is true"},
+		"Battery is low":                        {Field: "battery_low", Words: "battery_low is true"},
 		"Contact is open":                       {Topic: zigbee, Field: "contact", Words: "contact is false (open)"},
 		"Occupancy has been detected":           {Topic: zigbee, Field: "occupancy", Words: "occupancy has been true"},
 		"Occupancy is true":                     {Topic: "desk", Field: "occupancy", Words: "occupancy is true"},
