@@ -5,7 +5,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -15,7 +14,6 @@ import (
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
 	"github.com/myelin-mqtt/myelin/internal/observe/declared"
-	"github.com/myelin-mqtt/myelin/internal/parts/devices/feed"
 	"github.com/myelin-mqtt/myelin/internal/parts/devices/zigbee"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
@@ -102,124 +100,6 @@ type DeviceSeries struct {
 
 	staleAt    time.Time // a namesake that is updated after this supersedes it; zero if none can
 	superseded bool      // see markSuperseded
-}
-
-const (
-	maxCharts     = 200 // of a device; further values have no past
-	maxPoints     = 300
-	intervalSteps = 2  // the length of an interval, of which a number keeps up to three points
-	unthinned     = 30 // the latest points or changes are all kept, so that a new device has a chart at once
-	maxUpdates    = 50
-	maxValueBytes = 100
-)
-
-// chart adds the past to the current values of a device. The messages must be added newest first.
-type chart struct {
-	of       *subject
-	step     int64 // between two points, in milliseconds
-	series   map[reading.Quantity]*DeviceSeries
-	isOpen   func(topic string) bool // reports whether a message may add a series
-	messages int
-	sampled  bool      // some messages were skipped
-	newest   time.Time // of all values
-}
-
-func (c *chart) add(m *recorder.Record) {
-	c.messages++
-	if !current.HasValues(m.Topic, len(m.Payload)) {
-		return
-	}
-	filter := reading.FilterOf(m.Topic)
-	isCharted := func(field string) bool { return c.series[reading.Quantity{Filter: filter, Field: field}] != nil }
-	for _, r := range c.of.readDeclared(feed.MessageOf(m), isCharted) {
-		number, _ := strconv.ParseFloat(r.Text, 64) // only a numeric series uses it
-		c.addValue(&reading.Value{Quantity: r.Quantity, Text: r.Text, Number: number, Numeric: r.Numeric}, m)
-	}
-	values, err := reading.Report(m.Topic, m.Payload)
-	if err != nil {
-		return
-	}
-	for v := range values {
-		if c.series[v.Quantity] == nil && c.isOpen(m.Topic) && len(c.series) < maxCharts {
-			c.series[v.Quantity] = new(newSeries(&current.Value{Reading: v.Reading(m.Topic), At: m.Time()}))
-		}
-		c.addValue(&v, m)
-	}
-}
-
-func (c *chart) addValue(v *reading.Value, m *recorder.Record) {
-	s := c.series[v.Quantity]
-	if s == nil {
-		return
-	}
-	at := m.Time()
-	if at.After(c.newest) {
-		c.newest = at
-	}
-	if len(s.updates) < maxUpdates {
-		s.updates = append(s.updates, at)
-	}
-	if v.Numeric == s.Numeric {
-		s.add(m.Millis, c.step, v.Text, v.Number)
-	}
-}
-
-// finish returns all series, with their past in the order of time.
-func (c *chart) finish() (all []DeviceSeries) {
-	for _, s := range c.series {
-		slices.Reverse(s.Points)
-		// A wrong clock dates messages out of order.
-		slices.SortStableFunc(s.Points, func(a, b []float64) int { return cmp.Compare(a[0], b[0]) })
-		slices.Sort(s.Changes)
-		all = append(all, *s)
-	}
-	return all
-}
-
-func (s *DeviceSeries) add(at, step int64, text string, number float64) {
-	switch n := len(s.Points); {
-	case !s.Numeric:
-		if text != s.older && (len(s.Changes) < unthinned || s.Changes[len(s.Changes)-1]-s.last >= step) {
-			s.Changes = append(s.Changes, s.last)
-		}
-		s.older = text
-		s.last = at
-	case n == 0:
-		s.Points = [][]float64{{float64(at), number}}
-		s.Min = new(number)
-		s.Max = new(number)
-	default:
-		*s.Min = min(*s.Min, number)
-		*s.Max = max(*s.Max, number)
-		distance := int64(s.Points[s.interval][0]) - at
-		clockJumped := -distance >= step && n < maxPoints
-		s.Points = append(s.Points, []float64{float64(at), number})
-		if n < unthinned || distance >= intervalSteps*step || clockJumped {
-			s.interval = n
-		}
-		s.thinInterval()
-	}
-}
-
-// thinInterval reduces the oldest interval to its newest, lowest and highest points.
-func (s *DeviceSeries) thinInterval() {
-	points := s.Points[s.interval:]
-	low := 0
-	high := 0
-	for i, p := range points {
-		if p[1] <= points[low][1] {
-			low = i
-		}
-		if p[1] >= points[high][1] {
-			high = i
-		}
-	}
-	s.Points = s.Points[:s.interval]
-	for i, p := range points {
-		if i == 0 || i == low || i == high {
-			s.Points = append(s.Points, p)
-		}
-	}
 }
 
 // valueSubject returns what to search the history for in order to find the values of device e. For a zigbee2mqtt
