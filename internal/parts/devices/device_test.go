@@ -53,7 +53,7 @@ func TestValues(t *testing.T) {
 }
 
 func TestAChartKeepsItsExtremes(t *testing.T) {
-	c := openChart(10)
+	c := openChart()
 	for at := int64(3000); at > 0; at-- {
 		c.add(&recorder.Record{Message: packet.Message{Topic: "t", Payload: fmt.Append(nil, at%1001)}, Millis: at})
 	}
@@ -65,7 +65,7 @@ func TestAChartKeepsItsExtremes(t *testing.T) {
 
 func TestAChartKeepsEachPeak(t *testing.T) {
 	peaks := map[int64]int{503: 2000, 505: -7, 1507: 900}
-	c := openChart(10)
+	c := openChart()
 	for at := int64(3000); at > 0; at-- {
 		c.add(&recorder.Record{Message: packet.Message{Topic: "t", Payload: fmt.Append(nil, peaks[at])}, Millis: at})
 	}

@@ -25,7 +25,7 @@ func TestMessagesFromTheFutureAreNotHidden(t *testing.T) {
 		x := &subject{entry: &entry{source: fromClient}, clients: map[string]bool{"c": true}}
 		now := time.Now()
 
-		timeline := openChart(1)
+		timeline := openChart()
 		if err := readChart(t.Context(), h, x, timeline, now.Add(-day), now); err != nil || len(timeline.series) != 1 {
 			t.Errorf("got %d charts and %v, want 1", len(timeline.series), err)
 		}

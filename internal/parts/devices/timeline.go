@@ -63,7 +63,7 @@ func (a *API) timeline(request context.Context, s *api.Server, in *timelineIn) (
 	found := a.findValues(x)
 	t.Values = found.series
 	if h := a.recorded(); h != nil {
-		c, rest := a.newChart(x, t.Values, in.Period)
+		c, rest := a.newChart(x, t.Values)
 		t.History = true
 		t.Incomplete, err = tooSlow(request, cmp.Or(traced, readChart(ctx, h, x, c, t.From, now)))
 		t.Line = x.line(t.From, now)
@@ -92,8 +92,8 @@ func (a *API) timeline(request context.Context, s *api.Server, in *timelineIn) (
 
 // newChart returns a chart for the most informative values of a device, and the other values. The table has a topic
 // only with its last sender, so the chart takes the topics that the device shares with others from the history.
-func (a *API) newChart(x *subject, values []DeviceSeries, period time.Duration) (_ *chart, rest []DeviceSeries) {
-	c := &chart{of: x, step: max(period.Milliseconds()/maxPoints, 1), series: map[reading.Quantity]*DeviceSeries{}}
+func (a *API) newChart(x *subject, values []DeviceSeries) (_ *chart, rest []DeviceSeries) {
+	c := &chart{of: x, series: map[reading.Quantity]*DeviceSeries{}}
 	inTable := map[string]bool{}
 	for i, s := range x.ranked(slices.Clone(values)) {
 		inTable[s.Filter] = true
@@ -181,9 +181,8 @@ func (t DeviceTimeline) Text() string {
 
 const (
 	maxCharts     = 200 // of a device; further values have no past
-	maxPoints     = 300
-	intervalSteps = 2  // the length of an interval, of which a number keeps up to three points
-	unthinned     = 30 // the latest points or changes are all kept, so that a new device has a chart at once
+	maxPoints     = 500 // of a number
+	maxChanges    = 300 // of a text
 	maxUpdates    = 50
 	maxValueBytes = 100
 )
@@ -191,7 +190,6 @@ const (
 // chart adds the past to the current values of a device. The messages must be added newest first.
 type chart struct {
 	of       *subject
-	step     int64 // between two points, in milliseconds
 	series   map[reading.Quantity]*DeviceSeries
 	isOpen   func(topic string) bool // reports whether a message may add a series
 	messages int
@@ -235,64 +233,75 @@ func (c *chart) addValue(v *reading.Value, m *recorder.Record) {
 		s.updates = append(s.updates, at)
 	}
 	if v.Numeric == s.Numeric {
-		s.add(m.Millis, c.step, v.Text, v.Number)
+		s.add(m.Millis, v.Text, v.Number)
 	}
 }
 
 // finish returns all series, with their past in the order of time.
 func (c *chart) finish() (all []DeviceSeries) {
 	for _, s := range c.series {
+		s.thin()
 		slices.Reverse(s.Points)
-		// A wrong clock dates messages out of order.
-		slices.SortStableFunc(s.Points, func(a, b []float64) int { return cmp.Compare(a[0], b[0]) })
-		slices.Sort(s.Changes)
 		all = append(all, *s)
 	}
 	return all
 }
 
-func (s *DeviceSeries) add(at, step int64, text string, number float64) {
-	switch n := len(s.Points); {
+func (s *DeviceSeries) add(at int64, text string, number float64) {
+	switch {
 	case !s.Numeric:
-		if text != s.older && (len(s.Changes) < unthinned || s.Changes[len(s.Changes)-1]-s.last >= step) {
+		if text != s.older {
 			s.Changes = append(s.Changes, s.last)
 		}
 		s.older = text
 		s.last = at
-	case n == 0:
+	case len(s.Points) == 0:
 		s.Points = [][]float64{{float64(at), number}}
 		s.Min = new(number)
 		s.Max = new(number)
 	default:
 		*s.Min = min(*s.Min, number)
 		*s.Max = max(*s.Max, number)
-		distance := int64(s.Points[s.interval][0]) - at
-		clockJumped := -distance >= step && n < maxPoints
 		s.Points = append(s.Points, []float64{float64(at), number})
-		if n < unthinned || distance >= intervalSteps*step || clockJumped {
-			s.interval = n
-		}
-		s.thinInterval()
+	}
+	if len(s.Points) > 2*maxPoints || len(s.Changes) > 2*maxChanges {
+		s.thin()
 	}
 }
 
-// thinInterval reduces the oldest interval to its newest, lowest and highest points.
-func (s *DeviceSeries) thinInterval() {
-	points := s.Points[s.interval:]
-	low := 0
-	high := 0
-	for i, p := range points {
-		if p[1] <= points[low][1] {
-			low = i
-		}
-		if p[1] >= points[high][1] {
-			high = i
-		}
+// thin reduces the series to maxPoints or maxChanges, using the shortest intervals that achieve this. The resolution
+// thus depends on the time that the values cover, and not on the requested period. Each interval consists of two of the
+// next shorter ones, so thinning repeatedly loses no more peaks than thinning once.
+func (s *DeviceSeries) thin() {
+	// A wrong clock dates messages out of order.
+	slices.SortStableFunc(s.Points, func(a, b []float64) int { return cmp.Compare(b[0], a[0]) })
+	slices.Sort(s.Changes)
+	for interval := s.interval; len(s.Points) > maxPoints || len(s.Changes) > maxChanges; interval++ {
+		s.interval = interval
+		s.Points = extremes(s.Points, interval)
+		s.Changes = slices.CompactFunc(s.Changes, func(a, b int64) bool { return a>>interval == b>>interval })
 	}
-	s.Points = s.Points[:s.interval]
-	for i, p := range points {
-		if i == 0 || i == low || i == high {
-			s.Points = append(s.Points, p)
+}
+
+// extremes keeps the newest, lowest and highest point of each interval of 1<<interval milliseconds, and the oldest
+// point of all. The points are ordered newest first.
+func extremes(points [][]float64, interval int) (kept [][]float64) {
+	for len(points) > 0 {
+		var n, low, high int
+		for ; n < len(points) && int64(points[n][0])>>interval == int64(points[0][0])>>interval; n++ {
+			if points[n][1] <= points[low][1] {
+				low = n
+			}
+			if points[n][1] >= points[high][1] {
+				high = n
+			}
 		}
+		for i, p := range points[:n] {
+			if i == 0 || i == low || i == high || i == len(points)-1 {
+				kept = append(kept, p)
+			}
+		}
+		points = points[n:]
 	}
+	return kept
 }

@@ -96,7 +96,7 @@ type DeviceSeries struct {
 	rank       int    // the lowest matters most
 	older      string // the text of the oldest message so far
 	last       int64  // the time of the oldest message so far
-	interval   int    // the index in Points at which the oldest interval so far starts
+	interval   int    // its past is thinned to intervals of 1<<interval milliseconds
 
 	staleAt    time.Time // a namesake that is updated after this supersedes it; zero if none can
 	superseded bool      // see markSuperseded

@@ -31,9 +31,9 @@ func definitionsOf(t *testing.T, list string) (all []zigbee.Definition) {
 }
 
 // openChart returns a chart that takes every value.
-func openChart(step int64) *chart {
+func openChart() *chart {
 	of := &subject{entry: new(entry)}
-	return &chart{of: of, step: step, series: map[reading.Quantity]*DeviceSeries{}, isOpen: func(string) bool { return true }}
+	return &chart{of: of, series: map[reading.Quantity]*DeviceSeries{}, isOpen: func(string) bool { return true }}
 }
 
 // showsInList checks the values in the row of a device. Each message is a topic, a blank and a payload. The newest
@@ -179,7 +179,7 @@ func TestAMissingThermometerIsOutdated(t *testing.T) {
 func TestANewDeviceShowsEachChange(t *testing.T) {
 	s := DeviceSeries{older: "on"}
 	for i := range int64(10) {
-		s.add(-i*20_000, day.Milliseconds()/maxPoints, []string{"on", "off"}[i%2], 0)
+		s.add(-i*20_000, []string{"on", "off"}[i%2], 0)
 	}
 	if len(s.Changes) != 9 {
 		t.Errorf("got the changes %v, want 9", s.Changes)

@@ -5,6 +5,8 @@ import { isBinary } from './scale.js'
 /** @typedef {{ at: number, low: number, high: number, value: number }} LinePoint */
 /** @typedef {{ points: LinePoint[], color: string, until?: number }} Line color: a token of tokens.css; until: it ends early */
 
+const dot = 2.5 // radius of the mark for a line with a single value
+
 /**
  * A line chart of several series on one scale, which need not begin at zero. The pointer or the arrow keys select a
  * moment at which to read all series. Each value holds until the next point.
@@ -74,6 +76,12 @@ class Lines extends Pointed {
       pen.fill(band)
       pen.globalAlpha = 1
       pen.stroke(line)
+      if (points.length === 1) {
+        const middle = Math.max(gutter + dot, Math.min(x(points[0].at), width - dot))
+        pen.beginPath()
+        pen.arc(middle, Math.min(y(points[0].value), height - dot), dot, 0, 2 * Math.PI)
+        pen.fill()
+      }
     }
     pen.fillStyle = color('data')
     for (const at of marks) pen.fillRect(Math.min(x(at), width - 1.5), height / 2 - 7, 1.5, 14)

@@ -38,13 +38,17 @@ const lengths = [1, 2, 5, 10, 15, 30, 60, 120, 180, 360, 720, 1440, 2880, 10_080
  */
 export function times(from, to, most) {
   const long = to - from
-  const step = lengths.find((length) => long / length <= most) ?? long
+  const hasSeconds = long < 1.5 * minute
+  const step = hasSeconds ? minute / 2 : (lengths.find((length) => long / length <= most) ?? long)
   const offset = new Date(from).getTimezoneOffset() * minute // so that days begin at midnight here
   const all = []
   for (let at = Math.ceil((from - offset) / step) * step + offset; at <= to; at += step) {
     const date = new Date(at)
-    const midnight = date.getHours() + date.getMinutes() === 0
-    all.push({ share: (at - from) / long, text: step >= 24 * hour || midnight ? day(date) : clock(date) })
+    const midnight = !hasSeconds && date.getHours() + date.getMinutes() === 0
+    all.push({
+      share: (at - from) / long,
+      text: step >= 24 * hour || midnight ? day(date) : clock(date, hasSeconds),
+    })
   }
   return all
 }

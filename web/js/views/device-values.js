@@ -21,7 +21,7 @@ import { ruleButton } from './device-rule.js'
 
 /** @type {Record<string, string>} */
 const periods = { Day: '24h', Week: '168h', Month: '744h' }
-const shortest = 5 * 60_000 // ms on the axis
+const shortest = 60_000 // ms on the axis
 
 /** @param {Device} it @param {Page} page */
 export function values(it, page) {
@@ -151,21 +151,26 @@ function rawForm(it) {
 
 /**
  * Starts a new line each time the device went offline. Silence alone does not, because many devices report only changes.
+ * A line holds its last value until the device goes offline.
  *
  * @param {number[][]} points time and value
- * @param {{ from: number }[]} gaps in order
+ * @param {{ from: number, to?: number }[]} gaps in order
  */
 export function linesOf(points, gaps) {
   const groups = Map.groupBy(points, ([at]) => gaps.findLastIndex((gap) => gap.from < at))
-  return [...groups.values()].map((group) => ({
-    points: group.map(([at, value]) => ({ at, value, low: value, high: value })),
-    color: 'data',
-    until: group[group.length - 1][0],
-  }))
+  return [...groups].map(([gap, group]) => {
+    const [last] = group[group.length - 1]
+    const cameWhileOffline = last < (gaps[gap]?.to ?? 0)
+    return {
+      points: group.map(([at, value]) => ({ at, value, low: value, high: value })),
+      color: 'data',
+      until: cameWhileOffline ? last : gaps[gap + 1]?.from,
+    }
+  })
 }
 
 /**
- * The start of the time axis. It skips the time before the history or the values begin, so that even the first hour
+ * The start of the time axis. It skips the time before the history or the values begin, so that even the first minute
  * gives a useful chart.
  *
  * @param {Timeline} timeline
