@@ -16,7 +16,12 @@ class Spark extends Chart {
     const x = (/** @type {number} */ i) => (i / Math.max(1, values.length - 1)) * width
     const y = (/** @type {number} */ v) => height - 1 - (v / top) * (height - 2)
     const points = values.map((value, i) => [x(i), y(value)])
-    for (const [from, to] of parts(values)) tintedLine(surface, bad ? 'fail' : 'data', points.slice(from, to))
+    for (const [from, to] of parts(values)) {
+      const line = points.slice(from, to)
+      // A single value gets a length, so that it can be seen.
+      if (line.length === 1) line.unshift([x(from ? from - 1 : 1), y(values[from])])
+      tintedLine(surface, bad ? 'fail' : 'data', line)
+    }
   }
 }
 

@@ -1,21 +1,23 @@
-// The table of all probes, with their last 24 hours.
+// The table of all probes, with their last 24 hours, or a shorter period while the results cover less.
 import '../charts/marks.js'
-import { get, maybe } from '../api.js'
-import { slotsOf, worst } from '../charts/timeline.js'
+import { address, get, maybe } from '../api.js'
+import { slotsOf, spanOf, wholeDay, worst } from '../charts/timeline.js'
 import { h } from '../dom.js'
 import { clock, ms, name, percent, plural } from '../format.js'
 import { button } from './controls.js'
 import { tabHead } from './head.js'
 import { probeLink } from './links.js'
 import { isBell, isBuiltIn, isRule, onlyListens, probeTitle } from './probe-name.js'
+import { ask, every } from './question.js'
 import { mark, stateOf } from './state.js'
 import { column, tableHead, tableRow } from './table.js'
 
 /** @import { Answer } from '../api.js' */
+/** @import { Span } from '../charts/timeline.js' */
 /** @import { Page } from '../view.js' */
 /** @typedef {Answer<'/monitor/probes'>['items'][number]} ProbeState */
 /** @typedef {Answer<'/monitor/timeline'>} Timeline */
-/** @typedef {{ name: string, places: ProbeState[], state: string, slots: number[], p95: number }} Probe */
+/** @typedef {{ name: string, places: ProbeState[], state: string, day?: Timeline, slots: number[], p95: number }} Probe */
 
 const foldFrom = 20 // probes
 
@@ -43,6 +45,7 @@ export function join(items, day, figures) {
     name: probe,
     places,
     state: order.find((state) => places.some((place) => place.state === state)) ?? 'ok',
+    day,
     slots: slotsOf(days.get(probe), day?.steps ?? 0),
     p95: onlyListens(places[0].kind) ? 0 : (times.get(probe) ?? 0),
   }))
@@ -58,13 +61,33 @@ export const listed = (all, page) =>
   page.has('broker') ? all.filter(({ places: [it] }) => !isBell(it) && !isRule(it)) : all
 
 /** @param {Probe[]} all @param {Page} page */
-export const probeList = (all, page) => (all.length ? probeTable(all, page) : empty(page))
+export function probeList(all, page) {
+  if (!all.length) return empty(page)
+  const span = spanOf(all[0].day, worst(all.map((it) => it.slots)), page.now)
+  return probeTable(span === wholeDay ? all : within(span, all, page), span, page)
+}
+
+/**
+ * Replaces the slots of the day with those of a shorter period. They are empty until the answer arrives.
+ *
+ * @param {Span} span
+ * @param {Probe[]} all
+ * @param {Page} page
+ */
+function within({ minutes, step }, all, page) {
+  const path = address('/monitor/timeline', { back: `${minutes}m`, step, by: 'probe' })
+  const basis = `${every(10, page)} ${all.map((it) => it.state)}`
+  /** @type {Partial<Timeline>} */
+  const { groups = [], steps = 0 } = ask(page, path, basis, 'recentRuns').answer ?? {}
+  const lines = new Map(groups.map((group) => [group.of, group]))
+  return all.map((it) => ({ ...it, slots: slotsOf(lines.get(it.name), steps) }))
+}
 
 /** @param {Probe} probe */
 const fails = ({ state }) => state === 'failing' || state === 'stale'
 
-/** @param {Probe[]} all @param {Page} page */
-function probeTable(all, page) {
+/** @param {Probe[]} all @param {Span} span @param {Page} page */
+function probeTable(all, span, page) {
   const groups = [...Map.groupBy(all, (probe) => probe.places[0].labels?.group ?? '')]
   const folds = all.length >= foldFrom && groups.length > 1
   const bad = all.filter(fails)
@@ -86,8 +109,8 @@ function probeTable(all, page) {
       'table.rows',
       tableHead([
         'Probe',
-        column([h('span.unseen', 'Last 24 hours'), times(page.now)], 'day'),
-        column('24 h', 'number'),
+        column([h('span.unseen', `Last ${span.words}`), times(span, page.now)], 'day'),
+        column(span.label, 'number'),
         h('th.number', { scope: 'col', title: '95 of 100 runs took no longer' }, 'p95'),
         column(certified ? 'Certificate' : h('span.unseen', 'Certificate'), 'number days'),
       ]),
@@ -95,20 +118,20 @@ function probeTable(all, page) {
         h(
           'tbody',
           { key: 'bad' },
-          bad.map((probe) => row(probe, page)),
+          bad.map((probe) => row(probe, span, page)),
         ),
-      groups.map(([label, members]) => probeGroup(label, members, groups.length > 1, folds, page)),
+      groups.map(([label, members]) => probeGroup(label, members, groups.length > 1, folds, span, page)),
     ),
   )
 }
 
-/** @param {Date} now */
-const times = (now) =>
+/** @param {Span} span @param {Date} now */
+const times = ({ minutes }, now) =>
   h(
     'div.times',
     { ariaHidden: 'true' },
-    [24, 18, 12, 6, 0].map((hours) =>
-      h('span', hours ? clock(new Date(now.getTime() - hours * 3600e3)) : 'now'),
+    [1, 0.75, 0.5, 0.25, 0].map((share) =>
+      h('span', share ? clock(new Date(now.getTime() - share * minutes * 60e3)) : 'now'),
     ),
   )
 
@@ -120,9 +143,10 @@ const times = (now) =>
  * @param {Probe[]} members
  * @param {boolean} titled
  * @param {boolean} folds
+ * @param {Span} span
  * @param {Page} page
  */
-function probeGroup(label, members, titled, folds, page) {
+function probeGroup(label, members, titled, folds, span, page) {
   const open = !folds || page.memory.open?.has(label)
   const shown = folds
     ? members.filter((probe) => !fails(probe))
@@ -151,14 +175,14 @@ function probeGroup(label, members, titled, folds, page) {
           folds ? button(name(text), toggle, { class: 'fold', 'aria-expanded': String(open) }) : name(text),
           h('small', note),
         ),
-        !open && shown.length > 0 && cells(shown, text),
+        !open && shown.length > 0 && cells(shown, text, span),
       ),
-    open && shown.map((probe) => row(probe, page)),
+    open && shown.map((probe) => row(probe, span, page)),
   )
 }
 
-/** @param {Probe} probe @param {Page} page */
-const row = (probe, page) =>
+/** @param {Probe} probe @param {Span} span @param {Page} page */
+const row = (probe, span, page) =>
   tableRow(
     { key: probe.name, class: probe.state },
     [
@@ -166,7 +190,7 @@ const row = (probe, page) =>
       probeLink(page, probe.name),
       !isBuiltIn(probe.name) && h('small', probe.places[0].kind),
     ],
-    cells([probe], probeTitle(probe.name)),
+    cells([probe], probeTitle(probe.name), span),
   )
 
 /**
@@ -174,8 +198,9 @@ const row = (probe, page) =>
  *
  * @param {Probe[]} probes
  * @param {string} label
+ * @param {Span} span
  */
-function cells(probes, label) {
+function cells(probes, label, span) {
   const places = probes.flatMap((probe) => probe.places)
   const ran = probes.some((probe) => probe.slots.some((share) => share >= 0))
   const availability = Math.min(...places.map((place) => place.availability))
@@ -185,8 +210,8 @@ function cells(probes, label) {
     h(
       'td.day',
       h('m-marks', {
-        data: { slots: worst(probes.map((probe) => probe.slots)), every: 4 },
-        ariaLabel: `${label} in the last 24 hours: ${ran ? percent(availability) : 'not measured'}`,
+        data: { slots: worst(probes.map((probe) => probe.slots)), every: span.every },
+        ariaLabel: `${label} in the last ${span.words}: ${ran ? percent(availability) : 'not measured'}`,
       }),
     ),
     h('td.number', { class: ran && availability < 99.5 ? 'fail' : '' }, ran && percent(availability)),

@@ -1,11 +1,14 @@
 // The broker on the Now view: where devices connect, and its statistics.
 import '../charts/spark.js'
+import { address } from '../api.js'
+import { spanOf, wholeDay } from '../charts/timeline.js'
 import { h } from '../dom.js'
 import { count, name, plural, rate } from '../format.js'
 import { linkButton } from '../parts/controls.js'
 import { save } from '../parts/download.js'
 import { deviceLink } from '../parts/links.js'
 import { isBuiltIn } from '../parts/probe-name.js'
+import { ask, every } from '../parts/question.js'
 import { copyButton } from '../parts/secret.js'
 import { shape } from '../parts/state.js'
 import { time } from '../parts/time.js'
@@ -104,7 +107,7 @@ export function lastAttempt(last, page) {
  */
 export function brokerColumn({ listeners, history, state, forwards, nodes, named }, probes, page) {
   const { hosts: [host] = [], tls_port, plain_port } = listeners?.reach ?? {}
-  const address = host
+  const endpoint = host
     ? `${host.includes(':') ? `[${host}]` : host}:${tls_port ?? plain_port}`
     : listeners?.items[0]?.url
   const { builtIn, custom } = Object.groupBy(probes, (it) => (isBuiltIn(it.name) ? 'builtIn' : 'custom'))
@@ -120,9 +123,9 @@ export function brokerColumn({ listeners, history, state, forwards, nodes, named
     titled('Broker', link('settings', 'Settings')),
     h(
       'dl.lines',
-      address && copyable('Address', address, page),
+      endpoint && copyable('Address', endpoint, page),
       nodes && row('Nodes', link('cluster', share(ready, nodes.items.length, 'ready'))),
-      history && row('Messages', messages(history.received), h('small.soft', nodes ? 'this node' : '24 h')),
+      history && messages(history, Boolean(nodes), page),
       state && state.queued > 0 && row('Waiting', waiting(state.queued, named?.items ?? [], page)),
       lost && row('Dropped', lost, nodes && h('small.soft', 'this node')),
       outward.length > 0 && row('Forwards', link('forwards', share(current, outward.length, 'up to date'))),
@@ -149,19 +152,29 @@ function share(good, all, word) {
 
 /**
  * The message rate with a sparkline. On a quiet broker the current rate is usually 0, so it falls back to the last
- * step's average.
+ * step's average. The sparkline shows the last day, or the part of it that was measured.
  *
- * @param {Answer<'/history'>['received']} line
+ * @param {Answer<'/history'>} day
+ * @param {boolean} isCluster
+ * @param {Page} page
  */
-const messages = ({ now, past }) =>
-  h(
+function messages(day, isCluster, page) {
+  const { now, past } = day.received
+  const span = spanOf(day, past, page.now)
+  const path = address('/history', { back: `${span.minutes}m`, step: span.step })
+  /** @type {number[]} */
+  const shown =
+    span === wholeDay ? past : (ask(page, path, every(30, page), 'recentRate').answer?.received?.past ?? [])
+  const line = h(
     'span.rate',
     h('b', rate(now > 0 ? now : (past.at(-1) ?? 0))),
     h('m-spark', {
-      data: { values: past.map((n) => (n < 0 ? NaN : n)) },
-      ariaLabel: 'Messages in the last 24 hours',
+      data: { values: shown.map((n) => (n < 0 ? NaN : n)) },
+      ariaLabel: `Messages in the last ${span.words}`,
     }),
   )
+  return row('Messages', line, h('small.soft', isCluster ? 'this node' : span.label))
+}
 
 /** @param {number} queued @param {Devices['items']} devices @param {Page} page */
 function waiting(queued, devices, page) {

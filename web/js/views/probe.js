@@ -4,7 +4,7 @@ import '../charts/series.js'
 import '../charts/sheet.js'
 import { address, between, get, later, maybe, send } from '../api.js'
 import { stepFor, times } from '../charts/scale.js'
-import { slotsOf } from '../charts/timeline.js'
+import { slotsOf, spanOf, spans, wholeDay } from '../charts/timeline.js'
 import { byOrder, colorOf } from '../charts/waterfall.js'
 import { concernQueries } from '../concerns.js'
 import { h } from '../dom.js'
@@ -25,7 +25,7 @@ import { lateDevices, lateQuery } from './probe-late.js'
 import { rule } from './probe-rule.js'
 import { failureOf, outcome, reason, runDetails } from './run.js'
 
-/** @import { Answer } from '../api.js' */
+/** @import { Answer, Params } from '../api.js' */
 /** @import { Content } from '../dom.js' */
 /** @import { Outcome } from '../parts/run-now.js' */
 /** @import { Page } from '../view.js' */
@@ -36,12 +36,22 @@ import { failureOf, outcome, reason, runDetails } from './run.js'
 
 const hour = 3600e3
 /** @type {Record<string, number>} */
-const periods = { '1 h': hour, '3 h': 3 * hour, '24 h': 24 * hour, '7 d': 168 * hour, '30 d': 720 * hour }
-const usual = '24 h'
+const periods = {
+  ...Object.fromEntries(spans.map((it) => [it.label, it.minutes * 60e3])),
+  '7 d': 168 * hour,
+  '30 d': 720 * hour,
+}
+const alwaysOffered = ['1 h', '3 h', '24 h', '7 d', '30 d']
 const mostLines = 4
 
-/** The period in the address: the last hours, or a part that was chosen in the charts. @param {URLSearchParams} at */
-function periodOf(at) {
+/**
+ * The period in the address: the last hours, or a part that was chosen in the charts. If there is none, it is the last
+ * day, or the part of it that has results.
+ *
+ * @param {URLSearchParams} at
+ * @param {{ usual?: string }} memory
+ */
+function periodOf(at, { usual = wholeDay.label }) {
   const [from, to] = [Date.parse(at.get('from') ?? ''), Date.parse(at.get('to') ?? '')]
   if (from < to)
     return { chosen: '', long: to - from, limits: between(from, to), before: between(2 * from - to, from) }
@@ -61,11 +71,12 @@ export default view({
   style: ['run', 'probe'],
   needs(at, memory) {
     const probe = at.get('probe') ?? ''
-    const { long, limits, before } = periodOf(at)
+    const { long, limits, before } = periodOf(at, memory)
     const step = stepFor(long)
     return {
       it: get('/monitor/probes/{probe}', { probe }),
       summary: maybe(get('/monitor/summary', { probe })),
+      day: get('/monitor/timeline', { probe, back: '24h', step: wholeDay.step }),
       all: get('/monitor/timeline', { probe, ...limits, step, durations: true, phases: true, spread: true }),
       places: get('/monitor/timeline', { probe, ...limits, step, by: 'location', durations: true }),
       runs: maybe(get('/monitor/runs', { probe, limit: 8 })),
@@ -81,7 +92,7 @@ export default view({
       }),
     }
   },
-  draw({ it, summary, all, places, runs, events, past, late, problems, stored, watched }, page) {
+  draw({ it, summary, day, all, places, runs, events, past, late, problems, stored, watched }, page) {
     const hasDevices = watchesDevices(it.kind)
     const kinds = { hasDevices, isRule: isRule(it), isBell: page.has('broker') && isBell(it) }
     if (Object.entries(kinds).some(([key, value]) => value !== Boolean(page.memory[key])))
@@ -91,7 +102,10 @@ export default view({
       const isOwn = (/** @type {{ probe: string }} */ one) => one.probe === it.probe
       return problems && rule(it, problems.items.find(isOwn), stored?.items.find(isOwn), page)
     }
-    const { chosen } = periodOf(page.at)
+    const usual = spanOf(day, slotsOf(day.groups[0], day.steps), page.now).label
+    if (usual !== (page.memory.usual ?? wholeDay.label)) return void page.remember({ usual })
+    const { chosen } = periodOf(page.at, page.memory)
+    const offered = Object.keys(periods).filter((one) => [...alwaysOffered, usual, chosen].includes(one))
     const bad = it.places.find((place) => place.state === 'failing')
     const compare = () => page.choose({ compare: page.at.has('compare') ? undefined : 1 })
     return [
@@ -117,7 +131,7 @@ export default view({
             { checked: page.at.has('compare'), change: compare },
             'choice',
           ),
-          options('Period', chosen, Object.keys(periods), (period) =>
+          options('Period', chosen, offered, (period) =>
             page.choose({ period, from: undefined, to: undefined }),
           ),
         ),
@@ -180,7 +194,7 @@ function lead(it, page) {
 
 /** @param {Probe} it @param {Page} page */
 function actions(it, page) {
-  const { long, limits } = periodOf(page.at)
+  const { long, limits } = periodOf(page.at, page.memory)
   const csv = () =>
     download(page, address('/monitor/export', { probe: it.probe, ...limits }), `${it.probe}.csv`)
   return [
@@ -190,7 +204,7 @@ function actions(it, page) {
         disabled: Boolean(page.memory.running),
       }),
       button('Silence…', () => silence(page, { probe: it.probe })),
-      button('Exclude runs…', () => exclude(it, page, long)),
+      button('Exclude runs…', () => exclude(it, page, long, limits)),
     ],
     button('CSV', csv),
   ]
@@ -253,8 +267,9 @@ function justRan({ memory, remember }) {
  * @param {Probe} it
  * @param {Page} page
  * @param {number} long
+ * @param {Params} limits
  */
-const exclude = (it, page, long) =>
+const exclude = (it, page, long, limits) =>
   dialog({
     title: `Exclude runs of ${it.probe}`,
     action: 'Exclude',
@@ -267,7 +282,7 @@ const exclude = (it, page, long) =>
       h('p.soft', 'They stay in the history. Use this if the monitor itself caused failures.'),
     ],
     async run() {
-      const path = address('/monitor/runs', { probe: it.probe, ...periodOf(page.at).limits })
+      const path = address('/monitor/runs', { probe: it.probe, ...limits })
       const done = await page.act('DELETE', path)
       if (done) page.say(`${plural(done.runs, 'run')} no longer count.`)
       return done !== undefined

@@ -4,6 +4,7 @@ import { strength } from '../../js/charts/heat.js'
 import { stepFor, ticks, times } from '../../js/charts/scale.js'
 import { parts } from '../../js/charts/canvas.js'
 import { pile } from '../../js/charts/series.js'
+import { spanOf } from '../../js/charts/timeline.js'
 import { describe, endOf, rowsOf } from '../../js/charts/waterfall.js'
 import { linesOf } from '../../js/views/device-values.js'
 import { equal } from './equal.js'
@@ -28,6 +29,32 @@ export default {
       cut.map((line) => line.points.map(({ at }) => at)),
       [[1, 2], [5, 6], [9]],
     )
+  },
+
+  'the line of a value lasts until the device goes offline'() {
+    const points = [1, 4, 9].map((at) => [at, 0])
+    const ends = linesOf(points, [
+      { from: 2, to: 5 },
+      { from: 7, to: 8 },
+    ]).map((line) => line.until ?? 'now')
+    equal(ends, [2, 4, 'now'])
+  },
+
+  'the period of runs grows with the results'() {
+    const day = { from: new Date(0).toISOString(), step_ms: hour / 4 }
+    const now = new Date(24 * hour)
+    /** @param {number} steps how many have results */
+    const label = (steps) => spanOf(day, [...Array(96 - steps).fill(-1), ...Array(steps).fill(0)], now).label
+    equal([0, 1, 2, 5, 13, 25, 49, 96].map(label), [
+      '24 h',
+      '20 min',
+      '1 h',
+      '3 h',
+      '6 h',
+      '12 h',
+      '24 h',
+      '24 h',
+    ])
   },
 
   'a scale has round numbers'() {
