@@ -1,7 +1,9 @@
 package history
 
 import (
+	"cmp"
 	"context"
+	"encoding/base64"
 	"time"
 
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
@@ -15,7 +17,7 @@ import (
 type RecordedNumbers struct {
 	Count      int                    `json:"count" doc:"The number of messages in the period."`
 	Fields     []diagnosis.TopicField `json:"fields"`
-	Last       *Recorded              `json:"last,omitempty" show:"json" doc:"The last message of the period, with at most 64 KiB of its payload."`
+	Last       *Recorded              `json:"last,omitempty" show:"json" doc:"The last message of the period, with at most 64 KiB of its payload. For Sparkplug B, payload has the metrics as a JSON object, and payload_base64 has the bytes."`
 	Incomplete string                 `json:"incomplete,omitempty" doc:"Why messages of the period may be missing."`
 	Gaps       []RecordedGap          `json:"gaps,omitempty" doc:"The gaps that touch the period."`
 }
@@ -26,7 +28,7 @@ const exactNumbers, sampledNumbers = 20_000, 30_000
 
 const maxLastPayload = 64 << 10
 
-func (a *API) recordedNumbers(ctx context.Context, _ *api.Server, in *selection) (RecordedNumbers, error) {
+func (a *API) recordedNumbers(ctx context.Context, s *api.Server, in *selection) (RecordedNumbers, error) {
 	all := RecordedNumbers{Fields: []diagnosis.TopicField{}}
 	h, q, err := in.open(a)
 	if err != nil {
@@ -41,14 +43,19 @@ func (a *API) recordedNumbers(ctx context.Context, _ *api.Server, in *selection)
 	past.To = min(q.To, now)
 	future := q
 	future.From = max(q.From, now+1)
-	var c numberChart
-	err = c.read(ctx, h, past)
+	c := numberChart{table: table{broker: s.Broker()}}
+	c.table.birthTopics, err = neededBirths(ctx, h, q)
+	err = cmp.Or(err, c.read(ctx, h, past))
 	if err == nil && future.From <= future.To {
 		err = c.read(ctx, h, future)
 	}
 	all.Count = c.count
 	if all.Count > 0 {
 		all.Last = new(recordedUpTo(&c.last, maxLastPayload))
+	}
+	if c.metrics != nil && len(c.metrics) <= maxLastPayload {
+		all.Last.Payload = new(string(c.metrics))
+		all.Last.Base64 = base64.StdEncoding.EncodeToString(c.last.Payload[:min(all.Last.Size, maxLastPayload)])
 	}
 	for _, l := range c.lines {
 		all.Fields = append(all.Fields, diagnosis.FieldOf(l, time.Time{}))
@@ -59,19 +66,30 @@ func (a *API) recordedNumbers(ctx context.Context, _ *api.Server, in *selection)
 
 // numberChart collects the numbers in the messages of one topic.
 type numberChart struct {
-	lines traffic.Chart
-	count int
-	last  recorder.Record // the message that arrived last
+	lines   traffic.Chart
+	count   int
+	last    recorder.Record // the message that arrived last
+	metrics []byte          // of that message as JSON, if it is Sparkplug B
+	table   table           // knows the Sparkplug births
 }
 
 // read adds the selected messages, or a sample of them if they are many.
 func (c *numberChart) read(ctx context.Context, h *recorder.Store, q recorder.Query) error {
 	var last recorder.Record
+	var metrics []byte
+	add := func(r *recorder.Record) bool {
+		payload := r.Payload
+		if metrics = c.table.births.Readable(r.Topic, payload); metrics != nil {
+			payload = metrics
+		}
+		c.lines.Add(r.Time(), r.Topic, payload)
+		return true
+	}
 	charted := true // the chart has the last message
 	count := 0
 	next := int64(0)
 	step := int64(0)
-	err := h.Read(ctx, q, func(r *recorder.Record) bool {
+	err := c.table.read(ctx, h, q, func(r *recorder.Record) bool {
 		count++
 		if count == exactNumbers {
 			step = (q.To - r.Millis) / sampledNumbers
@@ -79,17 +97,19 @@ func (c *numberChart) read(ctx context.Context, h *recorder.Store, q recorder.Qu
 		last = *r
 		charted = step == 0 || r.Millis >= next
 		if charted {
-			c.lines.Add(r.Time(), r.Topic, r.Payload)
+			add(r)
 			next = r.Millis + step
 		}
 		return true
 	})
-	if !charted {
-		c.lines.Add(last.Time(), last.Topic, last.Payload)
+	if !charted { // read it again, because a later birth may have changed the aliases
+		q.From = last.Millis
+		err = cmp.Or(err, c.table.read(ctx, h, q, func(r *recorder.Record) bool { return r.Number != last.Number || add(r) }))
 	}
 	c.count += count
 	if last.Number > c.last.Number {
 		c.last = last
+		c.metrics = metrics
 	}
 	return err
 }

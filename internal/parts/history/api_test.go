@@ -27,7 +27,7 @@ func TestAPeriodWithoutAnEndHasMessagesFromTheFuture(t *testing.T) {
 			}
 		}
 		time.Sleep(time.Until(time.UnixMilli(1_798_000_001_000))) // of the numbers on topic b, only 22 is still in the future
-		numbers, err := a.recordedNumbers(t.Context(), nil, &selection{Filter: "b", Since: time.Hour})
+		numbers, err := a.recordedNumbers(t.Context(), new(api.Server), &selection{Filter: "b", Since: time.Hour})
 		if err != nil || numbers.Count != 3 || *numbers.Last.Payload != "22" || len(numbers.Fields[0].Points) != 2 {
 			t.Errorf("got %+v and %v, want 3 messages, and a chart of 2 that ends with 22", numbers, err)
 		}

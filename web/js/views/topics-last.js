@@ -10,7 +10,7 @@ const precision = 2000 // milliseconds by which the times of one message can dif
 const isLater = (it, other) => Date.parse(it.since ?? '') - Date.parse(other.since ?? '') > precision
 
 /** Whether two payloads, which may be cut, have the same size and beginning. @param {Sent} one @param {Sent} other */
-function isAlike(one, other) {
+export function isAlike(one, other) {
   const known = bytesOf(other)
   return one.size === other.size && bytesOf(one).every((byte, i) => i >= known.length || byte === known[i])
 }

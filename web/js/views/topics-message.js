@@ -9,7 +9,7 @@ import { clear } from '../parts/keys.js'
 import { namedClientLink } from '../parts/client-name.js'
 import { bytesOf, formats, payload } from '../parts/payload.js'
 import { isCut, lastMessages, properties } from './topics-history.js'
-import { lastOf } from './topics-last.js'
+import { isAlike, lastOf } from './topics-last.js'
 import { lastRecorded, recorded } from './topics-recorded.js'
 
 /** @import { Answer } from '../api.js' */
@@ -33,8 +33,13 @@ export function message(topic, answers, page) {
   const liveChart = chart(topic, answers, page)
   /** @type {Answer<'/topics/messages'>['items']} */
   const messages = answers[`messages ${topic}`]?.items ?? []
-  // Only the last messages have Sparkplug B decoded.
-  const decoded = messages[0]?.sparkplug ? messages[0] : undefined
+  // Only the last messages and the history have Sparkplug B decoded.
+  /** @type {Sent[]} */
+  const readable = [...messages, past].filter((it) => it?.sparkplug)
+  /** @param {Sent} sent */
+  const decodedOf = (sent) => readable.find((it) => isAlike(it, sent))
+  const newest = last !== past && messages[0]?.sparkplug ? messages[0] : undefined
+  const decoded = newest ?? (last && decodedOf(last))
   const format = whole && formatOf(decoded ?? whole, page)
   /** @param {string} field */
   const choose = (field) => page.choose({ field })
@@ -73,7 +78,9 @@ export function message(topic, answers, page) {
       isCut(last) &&
       h('p.soft', `The first ${bytes(bytesOf(last).length)} of ${bytes(last.size)}.`),
     last && properties(last === past ? past : messages[0]),
-    retained && !isRetained && stillRetained(topic, retained, page),
+    retained &&
+      !isRetained &&
+      stillRetained(topic, { ...retained, sparkplug: decodedOf(retained)?.sparkplug }, page),
     answers.recorded ? recorded(topic, fieldOf(topic, answers, page), liveChart, page) : liveChart,
     lastMessages(topic, messages, page),
     last && h('div.beside', readers(answers[`readers ${topic}`], page)),

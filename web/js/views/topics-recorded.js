@@ -31,7 +31,9 @@ function chosen(topic, page) {
 /** The last message of a topic in the history. It stays if a shorter period is chosen. @param {string} topic @param {Page} page */
 export function lastRecorded(topic, page) {
   const last = load(chosen(topic, page).selection, page).answer?.last
-  if (last) page.memory.lastRecorded = { ...last, since: last.at }
+  // A message in Sparkplug B has both its bytes and its metrics.
+  const decoded = last?.payload_base64 && last.payload && { payload: undefined, sparkplug: last.payload }
+  if (last) page.memory.lastRecorded = { ...last, ...decoded, since: last.at }
   return page.memory.lastRecorded?.topic === topic ? page.memory.lastRecorded : undefined
 }
 
