@@ -135,7 +135,7 @@ notify: [{name: filed, slack: {url: "${url}/wrong"}}]`,
   const ask = asker(page)
   await ask('/monitor/receivers', 'POST', { name: 'phone', kind: 'ntfy', url: `${url}/wrong` })
   await openView(page, 'alerts')
-  await showsAll(page, 'nobody not delivered so far: filed, phone', 'phone: 1 message', '404 Not Found')
+  await showsAll(page, 'nobody not delivered so far: filed, phone', 'to phone', '404 Not Found')
   assert.equal((await ask('/monitor/problems')).items[0].notified, undefined)
   await looksRight(page, 'alerts-undelivered')
 

@@ -34,10 +34,11 @@ export default view({
     objectives: get('/monitor/objectives'),
     past: get('/monitor/events', { kind: 'alert', from: firstDay().toISOString(), limit: 1000 }),
     deliveries: get('/monitor/deliveries'),
+    sent: maybe(get('/monitor/events', { kind: 'delivery', limit: 500 })),
     silences: get('/monitor/silences'),
     maintenance: get('/monitor/maintenance', { ahead: '14d' }),
   }),
-  draw({ alerts, probes, objectives, past, deliveries, silences, maintenance }, page) {
+  draw({ alerts, probes, objectives, past, deliveries, sent, silences, maintenance }, page) {
     const kinds = new Map(probes?.items.map((it) => [it.probe, it.kind]))
     const firing = alerts.items.filter((it) => it.state === 'firing' && !it.quiet)
     return [
@@ -56,7 +57,12 @@ export default view({
       week(past.items, alerts.items, kinds, page),
       h(
         'div.beside',
-        log('Notifications', deliveries.items, delivery, page),
+        log(
+          'Notifications',
+          deliveries.items,
+          (it) => delivery(it, titleOf(it, deliveries.items, sent?.items ?? []), page),
+          page,
+        ),
         log('Silences', silences.items, silenced, page),
         log('Maintenance', next(maintenance.items), planned, page),
       ),
@@ -357,8 +363,30 @@ function week(events, alerts, kinds, page) {
 const log = (title, all, entry, page) =>
   all.length > 0 && section(title, h('ul.log', some(title, all, 6, page, entry)))
 
-/** @param {Delivery} it @param {Page} page */
-const delivery = (it, page) =>
+/**
+ * What a notification said, or undefined if its events are no longer known. Each of its messages has an event
+ * directly after the first failed attempt, and after the last attempt.
+ *
+ * @param {Delivery} it
+ * @param {Delivery[]} all newest first
+ * @param {Event[]} events of deliveries, newest first
+ */
+export function titleOf(it, all, events) {
+  const isRetry = it.again && it.attempts > 1
+  if (isRetry && it.group) return undefined // the events do not tell the groups apart
+  const at = Date.parse(it.at)
+  const next = all.slice(0, all.indexOf(it)).findLast((other) => other.way === it.way)
+  const end = Math.min(at + 1000, next ? Date.parse(next.at) : Infinity)
+  const text = events.find(({ notifiers, state, time }) => {
+    const isInTime = Date.parse(time) < end && (isRetry || Date.parse(time) >= at)
+    return isInTime && notifiers?.includes(it.way) && (state === 'failed') === it.again
+  })?.text
+  const error = `: ${it.error}`
+  return text?.endsWith(error) ? text.slice(0, -error.length) : text
+}
+
+/** @param {Delivery} it @param {string | undefined} title @param {Page} page */
+const delivery = (it, title, page) =>
   h(
     'li',
     { key: `${it.way} ${it.at} ${it.group}` },
@@ -366,9 +394,16 @@ const delivery = (it, page) =>
     mark(it.error ? (it.again ? 'warning' : 'failing') : 'ok'),
     h(
       'span',
-      h('span.name', name(it.way)),
-      `: ${plural(it.messages, 'message')}`,
-      it.group && [' about ', h('span.name', name(it.group))],
+      title
+        ? h('span.name', name(title[0].toUpperCase() + title.slice(1), 200))
+        : plural(it.messages, 'message'),
+      title && it.messages > 1 && `, and ${count(it.messages - 1)} more`,
+      h(
+        'small.soft',
+        'to ',
+        h('span.name', name(it.way)),
+        it.group && [', about ', h('span.name', name(it.group))],
+      ),
       it.error &&
         h(
           'small',
