@@ -63,12 +63,13 @@ func (q Quantity) Hazard() string {
 	}
 	name, _, _ = strings.Cut(name, "_alarm")
 	if name == "flood" || name == "water_leak" {
-		return leak
+		return Leak
 	}
 	return strings.ReplaceAll(name, "_", " ")
 }
 
-const leak = "a leak"
+// Leak is the hazard of a water detector.
+const Leak = "a leak"
 
 // Detection is what a value says about a hazard.
 type Detection uint8
@@ -87,7 +88,7 @@ func (r *Reading) Detection() Detection {
 	if hazard != "" && r.Raw {
 		return Unclear
 	}
-	if hazard == "" || (hazard != leak && strings.ContainsAny(r.Text, "0123456789")) {
+	if hazard == "" || (hazard != Leak && strings.ContainsAny(r.Text, "0123456789")) {
 		return NoDetector
 	}
 	switch strings.ToLower(r.Text) {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/base/reading"
 	"github.com/myelin-mqtt/myelin/internal/core/cause"
 	"github.com/myelin-mqtt/myelin/internal/core/event"
 	"github.com/myelin-mqtt/myelin/internal/core/recent"
@@ -159,6 +160,10 @@ func (f *Finding) Attention(now time.Time) Attention {
 	case f.IsAboutMessages():
 		return Lost
 	case f.Trouble == IsUnstable:
+		// The breaks have stopped after a pause that is long, also compared with those between them.
+		if pause := now.Sub(f.Last); pause > RefusalLasts && pause*time.Duration(f.Count) > 4*f.Last.Sub(f.Since) {
+			return Fine
+		}
 		return Unstable
 	case f.Count >= refusalsToNotice && now.Sub(f.Last) <= RefusalLasts && !f.Cause.Kind.Harmless():
 		return CannotConnect
@@ -174,8 +179,10 @@ func (f *Finding) IsCritical() bool {
 // Gravity ranks findings. A hazard is the gravest, and a warning is the least that needs attention.
 func (f *Finding) Gravity(now time.Time) int {
 	switch {
-	case f.Hazard != "":
+	case f.Hazard == reading.Leak:
 		return 2 * int(Alarmed)
+	case f.Hazard != "": // it endangers lives
+		return 2*int(Alarmed) + 1
 	case f.GatewayDown:
 		return 2*int(Alerted) + 1
 	case f.Warning:

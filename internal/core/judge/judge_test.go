@@ -115,3 +115,48 @@ func TestHealthCheckNeedsNoAttention(t *testing.T) {
 		t.Errorf("got attention %v, want none", got)
 	}
 }
+
+func TestBreaksAreExplainedByTheirDominantCause(t *testing.T) {
+	endings := recent.Endings{All: []recent.Ending{ending(cause.Goodbye, 1, "192.0.2.1:1")}}
+	for i := range 5 {
+		endings.All = append(endings.All, ending(cause.TakenOver, 2+i, "192.0.2.1:1"))
+	}
+	got := Connections(endings, ago(3600), func(string) Holder { return Holder{} })[0].Words()
+	takeover := endings.All[1].Cause.Words()
+	last := endings.All[0].Cause.Words()
+	want := "its connection broke 6 times, 5 times with one cause: " + takeover.Seen + "; the last time: " + last.Seen
+	if got.Seen != want || got.Usually != takeover.Usually {
+		t.Errorf("got %q, want %q with the usual cause %q", got, want, takeover.Usually)
+	}
+}
+
+func TestBreaksThatHaveStoppedNeedNoAttention(t *testing.T) {
+	for name, x := range map[string]struct {
+		count       uint64
+		since, last int // minutes ago
+		want        Attention
+	}{
+		"a short pause":          {60, 10, 9, Unstable},
+		"a long pause":           {60, 20, 19, Fine},
+		"the usual, long pauses": {3, 49, 19, Unstable},
+	} {
+		f := Finding{Trouble: IsUnstable, Count: x.count, Since: ago(60 * x.since), Last: ago(60 * x.last)}
+		if got := f.Attention(ago(0)); got != x.want {
+			t.Errorf("%s: got attention %q, want %q", name, got, x.want)
+		}
+	}
+}
+
+func TestALeakIsTheLastOfTheHazards(t *testing.T) {
+	for _, hazard := range []string{"smoke", "carbon monoxide", "gas"} {
+		all := []Finding{
+			{Trouble: IsMissing, GatewayDown: true, Last: ago(0)},
+			{Trouble: HasAlarm, Hazard: "a leak", Last: ago(1)},
+			{Trouble: HasAlarm, Hazard: hazard, Last: ago(60)},
+		}
+		Sort(all, ago(0))
+		if all[0].Hazard != hazard || all[1].Hazard != "a leak" {
+			t.Errorf("got %q and then %q, want %s and then a leak", all[0].Hazard, all[1].Hazard, hazard)
+		}
+	}
+}

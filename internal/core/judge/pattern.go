@@ -63,6 +63,21 @@ func patternOf(breaks []recent.Ending) cause.Words {
 	return cause.Words{}
 }
 
+// dominantCause describes the cause of most breaks, like patternOf. It returns zero if the last break had that cause.
+func dominantCause(breaks []recent.Ending) cause.Words {
+	counts := map[cause.Kind]int{}
+	for _, x := range breaks {
+		counts[x.Cause.Kind]++
+	}
+	i := slices.IndexFunc(breaks, func(x recent.Ending) bool { return 2*counts[x.Cause.Kind] > len(breaks) })
+	if i <= 0 {
+		return cause.Words{}
+	}
+	words := breaks[i].Cause.Words()
+	words.Seen = fmt.Sprintf("%d times with one cause: %s", counts[breaks[i].Cause.Kind], words.Seen)
+	return words
+}
+
 // sameMessage describes the message after which most connections ended, if there is one.
 func sameMessage(breaks []recent.Ending) (_ cause.Words, ok bool) {
 	found, ok := findAlike(breaks, messageOf, func(a, b *event.LastSent) bool { return a.Topic == b.Topic && a.Retain == b.Retain })

@@ -87,7 +87,7 @@ func (r *roster) causes(troubled, outage, all []int32, admin bool) (found []Devi
 			}
 		}
 	}
-	gravity := func(c sharedCause) int { return r.all[groups[c][0]].gravity(r.at) }
+	gravity := func(c sharedCause) int { return c.findingOf(&r.all[groups[c][0]]).Gravity(r.at) }
 	worst := slices.SortedFunc(maps.Keys(groups), func(a, b sharedCause) int {
 		return cmp.Or(gravity(b)-gravity(a), len(groups[b])-len(groups[a]), cmp.Compare(a.reason, b.reason),
 			cmp.Compare(b.gateway, a.gateway), cmp.Compare(groups[a][0], groups[b][0]), cmp.Compare(a.hazard, b.hazard))

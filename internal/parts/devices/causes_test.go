@@ -52,3 +52,15 @@ func TestACauseNamesItsHazard(t *testing.T) {
 		t.Errorf("got the hazards %q, want a leak, and none for the rule", got)
 	}
 }
+
+func TestALeakFollowsOtherHazardsOfTheSameDevice(t *testing.T) {
+	r := fleet(2)
+	leak := judge.Finding{Trouble: judge.HasAlarm, Hazard: "a leak", Last: r.at}
+	r.all[0].ensureDetails().findings = []judge.Finding{leak, {Trouble: judge.HasAlarm, Hazard: "gas"}}
+	r.all[1].ensureDetails().findings = []judge.Finding{leak}
+	r.applyVerdicts()
+	got := each(r.summary(true).Causes, func(c DeviceCause) string { return c.Hazard })
+	if fmt.Sprint(got) != "[gas a leak]" {
+		t.Errorf("got the hazards %q, want gas and then a leak", got)
+	}
+}

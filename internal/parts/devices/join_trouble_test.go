@@ -61,7 +61,8 @@ func TestASensorThatWakesEachMinuteIsProbablyAsleep(t *testing.T) {
 func TestTheCauseInAListIsTheCurrentOne(t *testing.T) {
 	r := &roster{at: time.Now()}
 	unstable := judge.Finding{
-		Trouble: judge.IsUnstable, Count: 3, Cause: cause.Cause{Text: "closed"}, Pattern: cause.Words{Seen: "each time at noon"},
+		Trouble: judge.IsUnstable, Count: 3, Last: r.at,
+		Cause: cause.Cause{Text: "closed"}, Pattern: cause.Words{Seen: "each time at noon"},
 	}
 	refused := judge.Finding{Trouble: judge.IsRefused, Count: 3, Last: r.at, Cause: cause.Cause{Kind: cause.BadLogin}}
 	for want, findings := range map[string][]judge.Finding{
