@@ -53,13 +53,17 @@ export async function askForReceiver(here, page) {
   })
 }
 
+/** @param {{ id: string, name: string }} a @param {{ id: string, name: string }} b */
+const byName = (a, b) => a.name.localeCompare(b.name) || a.id.localeCompare(b.id)
+
 /**
- * Offers the alerts for a gateway's detectors, if the rule on them or a watch is missing.
+ * Offers the alerts for the detectors of the first gateway by name.
  *
- * @param {NonNullable<Answer<'/devices'>['unguarded']>[number]} gateway
+ * @param {NonNullable<Answer<'/devices'>['unguarded']>} gateways that lack the rule on their detectors, or a watch
  * @param {Page} page
  */
-export function detectorOffer(gateway, page) {
+export function detectorOffer(gateways, page) {
+  const [gateway] = gateways.toSorted(byName)
   const dismissal = `detectors ${gateway.id} ${gateway.detectors}` // a further detector renews the offer
   if (isDismissed(dismissal, page.now)) return null
   async function accept() {
@@ -112,7 +116,10 @@ export function unwatchedDetectors(detectors, page) {
     h(
       'p',
       `You get no alert if ${isOne ? 'this detector stops' : 'these detectors stop'} working: `,
-      detectors.slice(0, namedDetectors).map((it, i) => [i > 0 && ', ', deviceLink(page, it)]),
+      detectors
+        .toSorted(byName)
+        .slice(0, namedDetectors)
+        .map((it, i) => [i > 0 && ', ', deviceLink(page, it)]),
       detectors.length > namedDetectors ? ' and others. ' : '. ',
       isOne
         ? 'Test it regularly, or turn on an alert on its page.'

@@ -163,6 +163,12 @@ const first = (listeners, page) =>
         ),
       )
 
+/** Counts the devices that are only heard apart, as Now does. @param {List['counts']} counts */
+const onlineCount = ({ online, heard = 0 }) => [
+  count(online - heard),
+  heard > 0 && h('span.also-heard', ` + ${count(heard)} heard`),
+]
+
 /** @param {List} list @param {Page} page */
 function search({ counts }, page) {
   const { show } = selection(page.at)
@@ -184,7 +190,7 @@ function search({ counts }, page) {
           }),
       }),
       `${shows[value]} `,
-      h('small', count(counts[value])),
+      h('small', value === 'online' ? onlineCount(counts) : count(counts[value])),
     )
   return h(
     'form.search',

@@ -83,7 +83,7 @@ export default view({
     return [
       hazards.length ? hazards : heading(title, [lead, lowBatteries(some, page.now)], add && addDevice(page)),
       rows,
-      devices?.unguarded?.slice(0, 1).map((it) => detectorOffer(it, page)),
+      devices?.unguarded && detectorOffer(devices.unguarded, page),
       devices?.unwatched && unwatchedDetectors(devices.unwatched, page),
       h(
         'div.columns',
