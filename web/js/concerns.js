@@ -60,6 +60,7 @@ export function concerns(answers, now) {
     return found
   }
   const causes = devices?.causes ?? []
+  const rules = new Set(causes.map(ruleOf))
   const refusals = ofRefusals(causes, devices?.strangers ?? [])
   /** @param {Cause} cause */
   function ofCause(cause) {
@@ -69,10 +70,19 @@ export function concerns(answers, now) {
         explain((it) => isAboutProblem(it.probe, cause.first) && missesDevices(it)),
       )
     if (!hasAlert(cause)) return refusals.find((it) => it.cause === cause) ?? ofTrouble(cause)
-    return ofAlert(
-      cause,
-      explain((it) => cause.probes?.includes(it.probe) && missesDevices(it)),
-    )
+    const rule = ruleOf(cause)
+    if (!rule)
+      return ofAlert(
+        cause,
+        explain((it) => cause.probes?.includes(it.probe) && missesDevices(it)),
+      )
+    // The devices may match further rules. Each of those is listed only once.
+    /** @param {Problem} it */
+    const isFurther = (it) => cause.probes?.includes(it.probe) && unexplained.has(it) && !rules.has(it.probe)
+    return ofAlert(cause, [
+      ...explain((it) => it.probe === rule && missesDevices(it)),
+      ...explain((it) => isFurther(it) && missesDevices(it)),
+    ])
   }
   const faults = [...brokerFaults(answers, now), ...forwardFaults(forwards?.items ?? [])]
   /** @type {Concern[]} */
@@ -164,6 +174,10 @@ const ofFault = (fault, problems) => ({
 const isAboutProblem = (rule, { matches, problem }) =>
   matches?.some((it) => it.probe === rule && problem?.text.includes(it.text))
 
+/** The rule for which the devices of a cause are grouped, if any. @param {Cause} cause */
+const ruleOf = ({ attention, probes = [], first }) =>
+  attention === 'value' ? (probes.find((it) => isAboutProblem(it, first)) ?? probes[0]) : undefined
+
 /**
  * A hazard stays red while its alert is silenced. Without a rule, it can be dismissed until the next alarm.
  *
@@ -185,7 +199,7 @@ const hasAlert = (it) => it.attention === 'alert' || it.attention === 'value'
 
 /** @param {Cause} cause @param {Problem[]} problems @returns {Concern} */
 function ofAlert(cause, problems) {
-  const rule = cause.attention === 'value' ? cause.probes?.[0] : undefined
+  const rule = ruleOf(cause)
   const urgency = !rule || cause.first.problem?.critical ? 'critical' : 'warning'
   return {
     key: rule ? `probe ${rule}` : `alert ${cause.first.id}`,

@@ -122,7 +122,7 @@ test('a home', async (t) => {
     await hasRows(page, 0)
     device.publish('greenhouse/status', 'offline', true)
     await device.end()
-    await showsAll(page, 'greenhouse needs attention.', 'greenhouse has been offline for', 'Silence alert…')
+    await showsAll(page, 'greenhouse needs attention.', 'greenhouse is offline since', 'Silence alert…')
     await page.waitForSelector('.problem.critical')
     await hasRows(page, 1)
   })
@@ -136,7 +136,7 @@ test('a home', async (t) => {
   await t.test('a refusal needs attention from its third attempt, on every view', async () => {
     for (let attempt = 0; attempt < 3; attempt++) await assert.rejects(withWill())
     await showsAll(page, 'greenhouse and 1 more need attention.', 'The broker works.')
-    await showsAll(page, 'garage-door cannot connect The topic of its last will is not allowed.')
+    await showsAll(page, 'garage-door cannot connect since', 'The topic of its last will is not allowed.')
     await hasRows(page, 2)
     await looksRight(page, 'now-home')
     await openView(page, 'topics')
@@ -189,7 +189,7 @@ test('a home', async (t) => {
     }
     await gateway.end()
     await until('both probes fail', async () => (await ask('/monitor/problems')).items.length === 2)
-    await showsAll(page, 'zigbee has been offline', 'Its 2 devices cannot report', '2 behind it Unknown')
+    await showsAll(page, 'zigbee is offline', 'Its 2 devices cannot report', '2 behind it Unknown')
     await hasRows(page, 1, 3) // after 30 seconds, the gateway is a finding too
     await click(page, '.problem a', 'zigbee')
     await page.waitForSelector('main.device')
@@ -228,12 +228,7 @@ test('a fleet', async (t) => {
 
   await t.test('which turns red when a probe misses them', async () => {
     for (let i = 0; i < 20; i++) meters.at(-1)?.publish(`meters/meter-${i}/online`, 'offline', true)
-    await showsAll(
-      page,
-      ' and 19 more need attention.',
-      '20 meters have been offline for',
-      'Noticed by meters.',
-    )
+    await showsAll(page, ' and 19 more need attention.', '20 meters are offline since', 'Noticed by meters.')
     await showsAll(page, '50 of 70 devices are online', '20 are not online', 'Connection lost')
     assert.equal((await page.$$('.absent tr')).length, 5)
     await hasRows(page, 1, 20)

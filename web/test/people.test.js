@@ -129,7 +129,7 @@ async function owner(t, width) {
   await she.pauses('5-well')
   clearInterval(timer)
   device.socket.destroy()
-  await she.sees('greenhouse needs attention.', 'greenhouse has been offline')
+  await she.sees('greenhouse needs attention.', 'greenhouse is offline')
   await ntfy.gets(/greenhouse is offline/)
   await she.sees('Notified: phone')
   await she.pauses('6-alert')
@@ -226,7 +226,7 @@ notify:
     await she.sees(
       '2 of 3 probes fail.',
       'backup fails',
-      'pump-3 has been offline',
+      'pump-3 is offline',
       'Noticed by pumps. Notified: on-call',
     )
     assert.doesNotMatch(await textOf(she.page), /Messages|Settings|Locations|Add a device/)

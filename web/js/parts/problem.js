@@ -1,6 +1,6 @@
 import { urgencyOf } from '../concerns.js'
 import { h } from '../dom.js'
-import { age, asSentence, name } from '../format.js'
+import { asSentence, name } from '../format.js'
 import { linkButton } from './controls.js'
 import { probeLink } from './links.js'
 import { probeTitle } from './probe-name.js'
@@ -15,7 +15,8 @@ import { time } from './time.js'
 /** @import { Page } from '../view.js' */
 /** @import { Outcome } from './run-now.js' */
 /** @typedef {Answer<'/monitor/problems'>['items'][number]} Problem */
-/** @typedef {{ title: Content, text: Content, actions?: Content }} Words */
+/** @typedef {{ title: Content, since?: string }} Line who has which problem, and since when */
+/** @typedef {Line & { further?: Line[], text?: Content, actions?: Content }} Words `text` explains the lines */
 
 const verbs = { failing: 'fails', stale: 'is not measured', alert: 'has an alert' }
 
@@ -29,39 +30,61 @@ const shapes = /** @type {const} */ ({
   quiet: 'maintenance',
 })
 
-/** One problem in the list of the Now view. @param {string} key @param {Urgency} urgency @param {Words} words */
-export const problemRow = (key, urgency, { title, text, actions }) =>
+/**
+ * One problem in the list of the Now view.
+ *
+ * @param {string} key
+ * @param {Urgency} urgency
+ * @param {Words} words
+ * @param {Page} page
+ */
+export const problemRow = (key, urgency, { title, since, further = [], text, actions }, page) =>
   h(
     'article.problem',
     { key, class: urgency },
-    mark(shapes[urgency]),
-    h('div.words', h('h2', title), text),
+    [{ title, since }, ...further].map((it) =>
+      h(
+        'header',
+        mark(shapes[urgency]),
+        h('h2', it.title),
+        it.since && h('span.since', 'since ', time(it.since, page.now)),
+      ),
+    ),
+    h('div.words', text),
     h('div.buttons', actions),
   )
 
 /** The row of a probe: what is broken, since when, seen from where, and why. @param {Problem} it @param {Page} page */
 export const problem = (it, page) =>
-  problemRow(it.probe, urgencyOf(it), {
-    title: [probeLink(page, it.probe), ` ${verbs[/** @type {keyof typeof verbs} */ (it.state)] ?? it.state}`],
-    text: [why(it, page), h('p.small', told(it, page))],
-    actions: page.may('operate') && [
-      linkButton('Run now', () => run(it, page)),
-      !it.quiet && linkButton('Silence alert…', () => silence(page, { probe: it.probe })),
-    ],
-  })
+  problemRow(
+    it.probe,
+    urgencyOf(it),
+    {
+      title: [
+        probeLink(page, it.probe),
+        ` ${verbs[/** @type {keyof typeof verbs} */ (it.state)] ?? it.state}`,
+      ],
+      since: it.since,
+      text: [why(it), h('p.small', told(it, page))],
+      actions: page.may('operate') && [
+        linkButton('Run now', () => run(it, page)),
+        !it.quiet && linkButton('Silence alert…', () => silence(page, { probe: it.probe })),
+      ],
+    },
+    page,
+  )
 
-/** The cause, and what to do. @param {Problem} it @param {Page} page */
-function why({ state, since, cause, hint, locations, works_at: good = [] }, page) {
+/** The cause, and what to do. @param {Problem} it */
+function why({ state, cause, hint, locations, works_at: good = [] }) {
   if (state === 'stale')
     return [
-      h('p.name', `No result from ${whereOf(locations)} since `, time(since, page.now), '.'),
+      h('p.name', `No result from ${whereOf(locations)}.`),
       h('p.soft', 'Does the monitor run there, and can it send its results?'),
     ]
   return [
     h(
       'p.name',
-      `For ${age(since, page.now)}`,
-      locations.length + good.length > 1 && `, at ${whereOf(locations)}`,
+      locations.length + good.length > 1 ? `At ${whereOf(locations)}` : 'Cause',
       good.length > 0 && ` but not at ${whereOf(good)}`,
       `: ${name(cause, 400)}.`,
     ),

@@ -1,11 +1,11 @@
 // The row of a concern: what is wrong, why, who was notified, and what can be done.
 import { dismiss } from '../concerns.js'
 import { h } from '../dom.js'
-import { age, count, name, plural, secondsSince, span } from '../format.js'
+import { count, name, plural, secondsSince, span } from '../format.js'
 import { faultText } from '../parts/broker-faults.js'
 import { linkButton } from '../parts/controls.js'
 import { deviceLink, probeLink, watchLink } from '../parts/links.js'
-import { matchText, someMatches } from '../parts/match.js'
+import { matchLink } from '../parts/match.js'
 import { watchedBy } from '../parts/probe-name.js'
 import { problem, problemRow, told } from '../parts/problem.js'
 import { silence, silenceRule } from '../parts/silence.js'
@@ -13,18 +13,25 @@ import { time } from '../parts/time.js'
 
 /** @import { Params } from '../api.js' */
 /** @import { Cause, Concern, Outage, Problem, Stranger } from '../concerns.js' */
+/** @import { Match } from '../parts/match.js' */
 /** @import { Page } from '../view.js' */
-/** @import { Words } from '../parts/problem.js' */
+/** @import { Line, Words } from '../parts/problem.js' */
 
 /** @param {Concern} it @param {Set<string>} bells the names of the watches and rules @param {Page} page */
 export function concernRow(it, bells, page) {
   const words = wordsOf(it, page) ?? ofBell(it, bells, page)
   if (!words) return problem(it.problems[0], page)
-  return problemRow(it.key, it.urgency, {
-    title: words.title,
-    text: [words.text, it.problems.length > 0 && noticed(it, bells, page)],
-    actions: [words.actions, silenceButton(it.problems, page), dismissButton([it], page)],
-  })
+  return problemRow(
+    it.key,
+    it.urgency,
+    {
+      since: it.cause?.since ?? it.outage?.from ?? it.strangers?.[0].problem.since ?? it.problems[0]?.since,
+      ...words,
+      text: [words.text, it.problems.length > 0 && noticed(it, bells, page)],
+      actions: [words.actions, silenceButton(it.problems, page), dismissButton([it], page)],
+    },
+    page,
+  )
 }
 
 /** @param {Problem[]} problems @param {Page} page */
@@ -66,17 +73,38 @@ function ofBell({ problems: [it] }, bells, page) {
   return { title: [link, isWatch ? ' needs attention' : ' does not work'], text: h('p', why) }
 }
 
-/** The devices that match some rules, the newest first. @param {Problem[]} all @param {Page} page @returns {Words} */
-function matched([rule, ...further], page) {
-  const { probe, matches = [], matching = 1 } = rule
-  const [first, ...others] = matches
+const devicesPerRule = 4
+
+/** @param {Match} it */
+const deviceOf = (it) => it.device_id ?? it.device
+
+/** The devices that match some rules, the newest first. @param {Problem[]} rules @param {Page} page @returns {Words} */
+function matched(rules, page) {
+  /** @type {Match[]} */
+  const shown = []
+  let more = 0
+  for (const { matches = [], matching = 0 } of rules) {
+    const devices = [...Map.groupBy(matches, deviceOf).values()]
+    shown.push(...devices.slice(0, devicesPerRule).flat())
+    const unlisted = matching - new Set(matches.map((it) => it.device)).size
+    more += Math.max(0, devices.length - devicesPerRule) + Math.max(0, unlisted)
+  }
+  const [first, ...further] = [...Map.groupBy(shown, deviceOf).values()].map((it) => matchLine(it, page))
+  const [{ probe, matching = 1 }] = rules
   return {
-    title: matchText(first, page),
-    text: [
-      h('p', 'Since ', time(first.since, page.now), '. ', someMatches(others, matching - 1, page)),
-      further.map((it) => h('p', someMatches(it.matches ?? [], it.matching ?? 0, page))),
-    ],
+    ...first,
+    further,
+    text: more > 0 && h('p', `And ${count(more)} more.`),
     actions: matching > 1 && h('a', { href: page.link('probe', { probe }) }, 'Show all'),
+  }
+}
+
+/** @param {Match[]} matches of one device @param {Page} page @returns {Line} */
+function matchLine(matches, page) {
+  const words = new Set(matches.map((it) => it.words))
+  return {
+    title: [matchLink(matches[0], page), ': ', h('span.name', name([...words].join('; '), 300))],
+    since: matches.map((it) => it.since).sort((a, b) => Date.parse(a) - Date.parse(b))[0],
   }
 }
 
@@ -117,9 +145,6 @@ export function some(names, all) {
   return h('span.name', new Intl.ListFormat('en-GB').format([...shown, ...rest]))
 }
 
-/** @param {string | undefined} since @param {Page} page */
-const lasting = (since, page) => (since ? ` for ${age(since, page.now)}` : '')
-
 /**
  * Describes one offline or silent device. For a gateway, it also mentions the devices behind it.
  *
@@ -134,10 +159,9 @@ function missingOne({ first }, page) {
   return {
     title: [
       deviceLink(page, first),
-      first.state === 'never'
-        ? ' has never been online'
-        : ` has been ${silent ? 'silent' : 'offline'}${lasting(last, page)}`,
+      first.state === 'never' ? ' has never been online' : ` is ${silent ? 'silent' : 'offline'}`,
     ],
+    since: first.state === 'never' ? undefined : last,
     text: h(
       'p',
       silent && period && `It usually sends every ${span(period)}. `,
@@ -173,8 +197,8 @@ const devicesOf = (n, role) =>
   role && n >= 10 && /^[a-z]+(er|or)$/.test(role) ? `${count(n)} ${name(role, 40)}s` : plural(n, 'device')
 
 /** Several devices that are offline or silent. @param {Cause} cause @param {Outage | undefined} outage @param {Page} page @returns {Words} */
-const missing = ({ count: n, names, first, since, common, probes = [] }, outage, page) => ({
-  title: `${devicesOf(n, common?.role)} have been ${first.state === 'silent' ? 'silent' : 'offline'}${lasting(since, page)}`,
+const missing = ({ count: n, names, first, common, probes = [] }, outage, page) => ({
+  title: `${devicesOf(n, common?.role)} are ${first.state === 'silent' ? 'silent' : 'offline'}`,
   text: h('p', inCommon(common, page) ?? [some(names, n), '.']),
   actions: showDevices(
     page,
@@ -285,9 +309,8 @@ function refused(all, devices, page) {
     text: h(
       'p',
       sentence(first.problem),
-      ` It has tried ${first.problem.at_least ? 'at least ' : ''}${plural(first.problem.count ?? 0, 'time')} since `,
-      time(first.problem.since ?? page.now, page.now),
-      first.client_id && first.host && [', from ', named(first.host)],
+      ` It has tried ${first.problem.at_least ? 'at least ' : ''}${plural(first.problem.count ?? 0, 'time')}`,
+      first.client_id && first.host && [' from ', named(first.host)],
       '.',
     ),
   }

@@ -1,5 +1,6 @@
 import { concerns, countOf } from '../../js/concerns.js'
 import { draw } from '../../js/dom.js'
+import devicesView from '../../js/views/devices.js'
 import now from '../../js/views/now.js'
 import { equal } from './equal.js'
 
@@ -59,6 +60,18 @@ export default {
     equal(headline({ counts: counts(5, 5, 3), dormant: counts(3, 3, 3) })[0], 'All 2 devices are online.')
     equal(headline({ counts: counts(1, 0) })[0], 'The device is not online.')
   },
+  'Devices counts as many online as Now'() {
+    /** @type {any} */
+    const answers = { list: { counts: { ...counts(32, 32, 9), attention: 0 }, items: [], total: 0 } }
+    const place = document.createElement('div')
+    draw(place, devicesView.draw(answers, { ...page, at: new URLSearchParams(), has: () => false }))
+    equal(place.querySelector('label:has([value=online])')?.textContent, 'Online 23 + 9 heard')
+  },
+  'gateways and detectors without an alert are sorted by name'() {
+    const all = ['shed', 'Hall', 'attic'].map((name) => ({ id: name, name, detectors: 1 }))
+    const devices = { counts: counts(3, 3), unguarded: all, unwatched: all }
+    equal(texts('.offer a', { devices }), ['attic', 'attic', 'Hall', 'shed'])
+  },
   'the count of an incomplete list is no headline'() {
     const unknown = 'The state of some devices is unknown.'
     equal(headline({ counts: counts(9, 9), incomplete: 'there is no answer from n2' })[0], unknown)
@@ -105,8 +118,8 @@ export default {
     const problem = { detail: 'Closed without a DISCONNECT', particulars: '1 detector cannot report' }
     const first = device('zigbee', 'offline', { children: 9, problem })
     const devices = { counts: counts(10, 0), causes: [cause('alert', 'is offline', ['zigbee'], { first })] }
-    equal(texts('.problem.critical .words > *', { devices }), [
-      'zigbee has been offline for 12 min',
+    equal(texts('.problem.critical :is(h2, p)', { devices }), [
+      'zigbee is offline',
       'Its 9 devices cannot report, including 1 detector. Closed without a DISCONNECT.',
     ])
   },

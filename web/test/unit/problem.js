@@ -53,8 +53,8 @@ export default {
     const parent = document.createElement('div')
     draw(parent, problem(stale, page))
     equal(
-      [...parent.querySelectorAll('p:not(.small)')].map((it) => it.textContent),
-      ['No result from barn since 17:50.', 'Does the monitor run there, and can it send its results?'],
+      [...parent.querySelectorAll('.since, p:not(.small)')].map((it) => it.textContent),
+      ['since 17:50', 'No result from barn.', 'Does the monitor run there, and can it send its results?'],
     )
   },
   'the row of a critical alert does not say "warning"'() {
