@@ -43,7 +43,7 @@ func (r *Reading) Meaning() string {
 		return StateWord("battery", r.Text == "true")
 	case d != Calm && d != Alarm:
 		return ""
-	case r.Hazard() == leak:
+	case r.Hazard() == Leak:
 		return StateWord("moisture", d == Alarm)
 	default:
 		return StateWord("smoke", d == Alarm)

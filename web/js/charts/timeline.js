@@ -45,9 +45,11 @@ export const wholeDay = spans[spans.length - 1]
 export function spanOf(day, values, now) {
   const first = values.findIndex((it) => it !== nothing)
   if (!day || first < 0) return wholeDay
-  const age = now.getTime() - Date.parse(day.from) - first * day.step_ms
-  return spans.find((it) => age <= it.minutes * 60e3) ?? wholeDay
+  return spanSince(Date.parse(day.from) + first * day.step_ms, now)
 }
+
+/** The shortest period that reaches back to a time, or else the whole day. @param {number} at in ms @param {Date} now */
+export const spanSince = (at, now) => spans.find((it) => now.getTime() - at <= it.minutes * 60e3) ?? wholeDay
 
 /** Combines several rows of slots by taking the worst value at each step. @param {number[][]} rows */
 export const worst = (rows) =>

@@ -125,6 +125,12 @@ export const host = (address = '') => address.replace(/:\d+$/, '').replace(/^\[(
 export const gapsOf = (line) =>
   (line.gaps ?? []).map((it) => ({ ...it, from: Date.parse(it.from), to: Date.parse(it.to) }))
 
+/** When the known part of a line begins, in ms. @param {Line} line */
+export function knownSince(line) {
+  const [first] = gapsOf(line)
+  return first?.unknown && first.from <= Date.parse(line.from) ? first.to : Date.parse(line.from)
+}
+
 /**
  * What the share of time online refers to, if a part of the drawn period is unknown, as after a crash of the broker.
  *

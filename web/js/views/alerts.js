@@ -4,7 +4,7 @@ import { age, count, day, moment, name, percent, plural, span } from '../format.
 import { button, linkButton } from '../parts/controls.js'
 import { section, tabHead } from '../parts/head.js'
 import { probeLink, watchLink } from '../parts/links.js'
-import { matchLink, someMatches } from '../parts/match.js'
+import { matchLink, matchWords, someMatches } from '../parts/match.js'
 import { isBell, isRule, probeTitle } from '../parts/probe-name.js'
 import { silence, silenceRule } from '../parts/silence.js'
 import { mark, state } from '../parts/state.js'
@@ -138,7 +138,7 @@ function subjectOf(it, kinds, page) {
       h('a', { href: page.link('probe', { probe }) }, plural(matching, 'device')),
       someMatches(matches, matching, page),
     ]
-  if (matches.length) return [matchLink(matches[0], page), h('span.name', name(matches[0].words, 300))]
+  if (matches.length) return [matchLink(matches[0], page), matchWords(matches[0])]
   const link = onDevice(it, kinds, page)
   if (link) return [link, h('span.name', name(cause, 300))]
   return [name(rule), [probeLink(page, probe), cause && h('small.name', name(cause, 300))]]

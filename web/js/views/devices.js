@@ -1,10 +1,20 @@
 // The list of all devices: stored users, clients, devices behind a gateway, and devices that only a probe hears.
 import { address, get, later } from '../api.js'
+import { spanSince } from '../charts/timeline.js'
 import { h, svg } from '../dom.js'
 import { asSentence, count, name, plural, span } from '../format.js'
 import { faultNotes, faultQueries, openListeners } from '../parts/broker-faults.js'
 import { button, linkButton, onSubmit, select } from '../parts/controls.js'
-import { fibre, host, isCritical, isOnline, shortState, valueList } from '../parts/device.js'
+import {
+  fibre,
+  host,
+  isCritical,
+  isOnline,
+  isReading,
+  knownSince,
+  shortState,
+  valueList,
+} from '../parts/device.js'
 import { forgetButton } from '../parts/heard.js'
 import { head } from '../parts/head.js'
 import { deviceAddress, deviceLink, probeLink } from '../parts/links.js'
@@ -19,7 +29,7 @@ import { endOldSessions } from './devices-sessions.js'
 
 /** @import { Answer } from '../api.js' */
 /** @import { Content } from '../dom.js' */
-/** @import { Row } from '../parts/device.js' */
+/** @import { Line, Row } from '../parts/device.js' */
 /** @import { Page } from '../view.js' */
 /** @typedef {Answer<'/devices'>} List */
 
@@ -300,11 +310,15 @@ function deviceTable(list, page) {
   /** @param {Row} it */
   const numberOf = (it) => (messages ? it.messages : it.waiting)
   const counted = list.items.some(numberOf)
+  const starts = [...values.values()].flatMap((it) => (it.day ? knownSince(it.day) : []))
+  const period = spanSince(starts.length ? Math.min(...starts) : 0, page.now)
+  /** @param {Line} day */
+  const cut = (day) => ({ ...day, from: new Date(Date.parse(day.to) - period.minutes * 60e3).toISOString() })
   const columns = [
     'Device',
     'State',
     'Latest',
-    days && column('Last 24 hours', 'day'),
+    days && column(`Last ${period.words}`, 'day'),
     counted && column(messages ? 'Messages' : 'Waiting', 'number'),
   ]
   return table('listing', columns, list.items, (it) => {
@@ -312,7 +326,7 @@ function deviceTable(list, page) {
     const number = numberOf(it)
     const cells = [
       h('td.latest', { class: isOnline(it) ? '' : 'soft' }, latest(it, more, page)),
-      days && h('td.day', more?.day && fibre(more.day, it.attention === 'alert')),
+      days && h('td.day', more?.day && fibre(cut(more.day), it.attention === 'alert')),
       counted && h('td.number', number ? count(number) : ''),
     ]
     const parent = isNested(it, page) ? it.parent : it.id
@@ -361,6 +375,7 @@ function about(it, nested, page) {
 
 /** @param {Row} it @param {Row | undefined} more the same with its values @param {Page} page */
 function latest(it, more, page) {
+  if (it.attention === 'alarm') return h('span.name.fail', `It ${it.problem?.title}`)
   if (it.attention && it.problem && it.attention !== 'alert')
     return h('span.name', { class: isCritical(it) ? 'fail' : 'warn' }, name(it.problem.text, 200))
   if (it.type === 'heard' && !more?.latest) return topicLink(it, page)
@@ -369,7 +384,7 @@ function latest(it, more, page) {
   const none =
     it.state === 'never' || (!it.messages && (more.day ? it.state !== 'offline' : it.state === 'refused'))
   if (!more.latest) return none && h('span.soft', 'No message yet')
-  return valueList(more.latest, page.now)
+  return valueList(more.latest.filter(isReading), page.now)
 }
 
 /** @param {Row} it @param {Page} page */

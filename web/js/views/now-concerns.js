@@ -101,7 +101,7 @@ function matched(rules, page) {
 
 /** @param {Match[]} matches of one device @param {Page} page @returns {Line} */
 function matchLine(matches, page) {
-  const words = new Set(matches.map((it) => it.words))
+  const words = new Set(matches.map((it) => it.text))
   return {
     title: [matchLink(matches[0], page), ': ', h('span.name', name([...words].join('; '), 300))],
     since: matches.map((it) => it.since).sort((a, b) => Date.parse(a) - Date.parse(b))[0],
