@@ -121,7 +121,8 @@ test('labels and words', async (t) => {
 
   await t.test('a page and a timeline keep what a rule accepts', async () => {
     await openView(page, 'device', 'name=Shed door')
-    await showsAll(page, 'Door Open', 'Shed door_door_state_simple = on')
+    await showsAll(page, 'Door Open', 'Door is open', 'Shed door_door_state_simple = on')
+    assert.doesNotMatch(await textOf(page), /Door is on/)
     await openView(page, 'device', 'name=collector')
     await showsAll(page, 'load = 1700000000.123:0.25:0.5:0.75')
     assert.doesNotMatch(await textOf(page), /\ufffd/)

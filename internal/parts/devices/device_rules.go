@@ -73,6 +73,9 @@ func (a *API) rulesOf(r *roster, e *entry) []DeviceRule {
 		if x.All == "" && i >= 0 {
 			x.Value = values[i].Name
 			x.Text = strings.Replace(x.Text, x.Value, values[i].Label, 1)
+			if entity := values[i].entity; entity != nil && entity.Meaning(p.Is) != "" {
+				x.Text = strings.Replace(x.Text, " is "+p.Is, " is "+entity.Meaning(p.Is), 1)
+			}
 		}
 		switch {
 		case p.Device != "":

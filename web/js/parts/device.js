@@ -91,6 +91,9 @@ const isNumber = ({ value }) => value !== '' && Number.isFinite(Number(value))
 export const isReading = (it) =>
   !it.raw && (isNumber(it) || it.meaning !== undefined || !/^.{33}|\d{9}|[\p{Cc}{}]/su.test(it.value))
 
+/** Whether a value is a reading that says more than the state of its device. @param {Value} it */
+export const isInformative = (it) => isReading(it) && !/^(online|offline)$/i.test(it.value)
+
 /** Whether a list must show the age of a value. @param {Value} it @param {Date} now */
 export const isOld = (it, now) => secondsSince(it.at, now) >= 3600
 

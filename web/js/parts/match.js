@@ -24,7 +24,7 @@ export const matchWords = (it) => h('span.name', name(it.text, 300))
 export const matchText = (it, page) => [matchLink(it, page), ': ', matchWords(it)]
 
 /**
- * Lists the first matches as sentences, and counts the rest.
+ * Lists the first matches, one on each line, and counts the rest.
  *
  * @param {Match[]} matches
  * @param {number} all the number of matches, including those that the API leaves out
@@ -33,7 +33,7 @@ export const matchText = (it, page) => [matchLink(it, page), ': ', matchWords(it
 export function someMatches(matches, all, page) {
   const shown = matches.slice(0, 3)
   return [
-    shown.map((it) => [matchText(it, page), '. ']),
+    shown.map((it) => h('span.match', matchText(it, page), '. ')),
     all > shown.length && `And ${count(all - shown.length)} more. `,
   ]
 }

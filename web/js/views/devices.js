@@ -10,7 +10,7 @@ import {
   host,
   isCritical,
   isOnline,
-  isReading,
+  isInformative,
   knownSince,
   shortState,
   valueList,
@@ -384,7 +384,7 @@ function latest(it, more, page) {
   const none =
     it.state === 'never' || (!it.messages && (more.day ? it.state !== 'offline' : it.state === 'refused'))
   if (!more.latest) return none && h('span.soft', 'No message yet')
-  return valueList(more.latest.filter(isReading), page.now)
+  return valueList(more.latest.filter(isInformative), page.now)
 }
 
 /** @param {Row} it @param {Page} page */

@@ -7,7 +7,7 @@ import {
   isCritical,
   isOld,
   isOnline,
-  isReading,
+  isInformative,
   shortLabel,
   valueText,
   wordOf,
@@ -206,8 +206,8 @@ function duration(it, now) {
   return h('td.number.soft', since && age(since, now).replace(/ h .*/, ' h'))
 }
 
-/** A value that only repeats the device's state does not count. @param {Row} it */
-const firstValue = (it) => it.latest?.find((one) => isReading(one) && !/^(online|offline)$/i.test(one.value))
+/** @param {Row} it */
+const firstValue = (it) => it.latest?.find(isInformative)
 
 /**
  * Of the devices that are not online, only those that are expected back keep their value: a dead detector must not
