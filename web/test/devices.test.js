@@ -122,8 +122,8 @@ test('devices with stored users', async (t) => {
       'Online 9',
       'shared by 2 clients 2 of 2 online',
       'Never online',
-      'temperature 6.8',
-      'humidity 61',
+      'Temperature 6.8',
+      'Humidity 61',
     )
     await page.waitForSelector('.listing .fibre .online')
     await looksRight(page, 'devices')
@@ -169,7 +169,7 @@ test('devices with stored users', async (t) => {
       page,
       'Online for',
       'Time online',
-      'temperature 6.8',
+      'Temperature 6.8',
       'greenhouse/door <b>closed',
       'Connected as esp-01',
     )
@@ -244,13 +244,13 @@ test('devices with stored users', async (t) => {
     await openView(page, 'device', 'name=tablets')
     await showsAll(page, 'Shared by 2 clients')
     await click(page, '.children a', 'tablet-hall')
-    await showsAll(page, 'It shares this with the other clients of tablets', 'battery 64')
+    await showsAll(page, 'It shares this with the other clients of tablets', 'Battery 64')
     await open('attic')
-    await showsAll(page, 'It connects through zigbee', 'humidity 61')
+    await showsAll(page, 'It connects through zigbee', 'Humidity 61')
     await program.ctl('pub', '-t', 'zigbee2mqtt/attic/set', '-m', 'identify')
     await showsAll(page, 'Command from Myelin zigbee2mqtt/attic/set identify')
     assert.doesNotMatch(await textOf(page), /\{"humidity"/)
-    await click(page, '.activity summary', 'humidity 61')
+    await click(page, '.activity summary', 'Humidity 61')
     await showsAll(page, '{"humidity":61}')
     await looksRight(page, 'device-zigbee')
     await click(page, '#alert')
@@ -282,7 +282,7 @@ test('devices with stored users', async (t) => {
     })
     await reader.locator('#token').fill(token)
     await reader.keyboard.press('Enter')
-    await showsAll(reader, 'temperature 6.8')
+    await showsAll(reader, 'Temperature 6.8')
     await openView(reader, 'device', 'name=garage')
     await showsAll(reader, '1 message is waiting')
     assert.doesNotMatch(
@@ -323,7 +323,7 @@ test('devices with stored users', async (t) => {
     await until('it answers', () => program.ctl('device', 'greenhouse'))
     await page.reload()
     await open('greenhouse')
-    await showsAll(page, 'Offline for', 'Last seen', 'temperature 6.8', 'Went offline: connection lost')
+    await showsAll(page, 'Offline for', 'Last seen', 'Temperature 6.8', 'Went offline: connection lost')
   })
 })
 
@@ -348,7 +348,7 @@ test('devices without stored users', async (t) => {
     const timer = setInterval(() => meters[7].publish('meters/7', '{"kwh":1840}'), 200)
     t.after(() => clearInterval(timer))
     await click(page, 'a', 'meter-07')
-    await showsAll(page, 'Online for', 'kwh 1840', 'only live values appear', 'Messages are not kept')
+    await showsAll(page, 'Online for', 'kWh 1840', 'only live values appear', 'Messages are not kept')
     await meters[7].subscribe('tariff')
     await showsAll(page, 'Messages are not kept while it is offline. Its subscriptions have QoS 0.')
     await looksRight(page, 'device-anonymous')

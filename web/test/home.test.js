@@ -16,7 +16,7 @@ test('a home of 32 devices', async (t) => {
 
   await t.test('Now counts the devices, and shows their values', async () => {
     await showsAll(page, '29 of 32 devices are online.', 'Low battery: bath.', 'pond Disconnected')
-    await showsAll(page, 'bath 23.5 °C battery low: 8 %', 'Back door contact open', 'hass Online')
+    await showsAll(page, 'bath 23.5 °C', 'Back door Open', 'Also online hass')
     await looksRight(page, 'home-values')
   })
 
@@ -24,14 +24,14 @@ test('a home of 32 devices', async (t) => {
     await openView(page, 'devices', 'sort=name')
     await showsAll(
       page,
-      'Power 40 W · POWER ON',
-      'output on · apower 60 W',
+      'Power 40 W · POWER On',
+      'Output On · Power 60 W',
       'Aqara MCCGQ11LM',
-      'occupancy true',
+      'Occupancy Detected',
     )
-    await showsAll(page, 'contact open · battery 91 %', 'temperature 23.5 °C', 'battery low: 8 %')
+    await showsAll(page, 'Contact Open · Battery 91 %', 'Temperature 23.5 °C', 'Battery low: 8 %')
     assert.match(await textOf(page), /soil .* TV .* washer .* Back door .* bath .* Desk lamp/)
-    await lacks(/Waiting|ApparentPower/)
+    await lacks(/Waiting|Apparent/)
     await looksRight(page, 'home-devices')
     assert.equal(await page.$eval('.search select', (it) => it.length), 4)
     await page.select('.search select', 'messages')
@@ -43,11 +43,11 @@ test('a home of 32 devices', async (t) => {
       home.clients.zigbee.publish('zigbee2mqtt/leak', JSON.stringify({ battery: 95, water_leak }))
     report(true)
     await openView(page, 'devices', 'sort=name')
-    await showsAll(page, 'It reports a leak: water_leak is true')
+    await showsAll(page, 'It reports a leak')
     await openView(page, 'device', 'name=leak')
-    await showsAll(page, 'It reports a leak: water_leak is true', 'water_leak true Alarm')
+    await showsAll(page, 'It reports a leak: water_leak is true', 'Leak Wet Alarm', 'water_leak = true')
     await openView(page, 'now')
-    await showsAll(page, 'leak reports a leak.', 'Nobody was notified.', 'leak Alarm: water leak')
+    await showsAll(page, 'leak reports a leak.', 'Nobody was notified.', 'leak Leak detected')
     assert.equal(await page.$('.problem'), null)
     await looksRight(page, 'home-hazard')
     report(false)
@@ -66,8 +66,8 @@ test('a home of 32 devices', async (t) => {
 
   await t.test('commands are no values, and a log has no colour codes', async () => {
     await openView(page, 'device', 'name=hass')
-    await showsAll(page, 'status online', 'Messages are not kept while it is offline.')
-    await lacks(/brightness 180/)
+    await showsAll(page, 'Status online', 'Messages are not kept while it is offline.')
+    await lacks(/brightness 180/i)
     await openView(page, 'device', 'name=attic')
     await showsAll(page, 'debug [D][sensor:094]: Sending state ')
   })

@@ -85,9 +85,9 @@ async function owner(t, width) {
   await she.pauses('2-added')
 
   await she.clicks('Open the page of greenhouse')
-  await she.sees('Latest values', 'temperature 18')
+  await she.sees('Latest values', 'Temperature 18')
   await until('the chart has a line', () =>
-    she.page.$eval('m-lines[aria-label^=temperature] canvas', (it) =>
+    she.page.$eval('m-lines[aria-label^=Temperature] canvas', (it) =>
       it
         .getContext('2d')
         ?.getImageData(0, 0, it.width, it.height)

@@ -223,7 +223,7 @@ test('the dialog proposes the state that needs attention, and keeps an earlier c
   await openView(page, 'device', 'name=shed')
   await showsAll(page, 'water_leak')
   await program.ctl('device', 'watch', 'shed', '--value', 'state', '--is', 'ON', '--for', '2m')
-  await showsAll(page, 'state is ON for 2 min')
+  await showsAll(page, 'State is ON for 2 min')
   const proposed = []
   for (const field of Object.keys(report)) {
     await click(page, `[aria-label="Alert on ${field}"]`)

@@ -16,7 +16,7 @@ try {
   await showsAll(page, 'freezer and 2 more need attention.', 'Self-test Both passing', 'Low battery')
   await page.screenshot({ path: `${images}now.webp`, quality: 80 })
   await openView(page, 'devices', 'parent=zigbee')
-  await showsAll(page, 'battery low')
+  await showsAll(page, 'Battery low')
   await page.screenshot({ path: `${images}devices.webp`, quality: 80 })
 } finally {
   home.stop()

@@ -54,10 +54,13 @@ func (r *Reading) Meaning() string {
 var plainWords = map[string]string{
 	"water_leak": "leak", "flood": "leak", "battery_low": "battery", "linkquality": "link quality", "apower": "power",
 	"tc": "temperature", "tf": "temperature", "rh": "humidity", "co": "CO", "co2": "CO2", "pm25": "PM2.5", "rssi": "RSSI",
-	"ac": "AC",
+	"ac": "AC", "kwh": "kWh",
 }
 
-var camelCase = regexp.MustCompile(`(\p{Ll}{2})(\p{Lu}\p{Ll})`)
+var (
+	camelCase       = regexp.MustCompile(`(\p{Ll}{2})(\p{Lu}\p{Ll})`)
+	hasInnerCapital = regexp.MustCompile(`^\p{Ll}\p{Lu}`) // as in pH and kWh
+)
 
 // ReadableName returns the label of a value, without the name of its device. The device class, which may be "",
 // replaces a name that was not written for people.
@@ -76,7 +79,7 @@ func ReadableName(device, name, class string) string {
 	}
 	label := cmp.Or(strings.Join(words, " "), name)
 	first, size := utf8.DecodeRuneInString(label)
-	if size == 0 || strings.HasPrefix(label, "pH") {
+	if size == 0 || hasInnerCapital.MatchString(label) {
 		return label
 	}
 	return string(unicode.ToUpper(first)) + label[size:]

@@ -246,7 +246,7 @@ function reading(it, device, when) {
   return [
     h('b.name', { class: it.low ? 'warn' : '' }, valueText(it)),
     when,
-    addsSomething(it, device) && [' ', h('small.soft.name', shortLabel(it.label))],
+    addsSomething(it, device) && [when ? ' · ' : ' ', h('small.soft.name', shortLabel(it.label))],
   ]
 }
 

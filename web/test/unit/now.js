@@ -21,7 +21,7 @@ const ago = (minutes) => new Date(page.now - minutes * 60_000).toISOString()
 const device = (name, state, more) => ({ id: name, name, state, since: ago(12), ...more })
 
 /** @param {string} name @param {string} value @param {object} [more] */
-const reading = (name, value, more) => ({ name, value, at: ago(4), ...more })
+const reading = (name, value, more) => ({ name, label: name, value, at: ago(4), ...more })
 
 /** @param {number} all @param {number} online */
 const counts = (all, online, heard = 0) => ({ all, online, heard, offline: all - online })
@@ -172,13 +172,8 @@ export default {
       }),
     ]
     const answers = { devices: { counts: counts(5, 3, 1) }, named: { items } }
-    equal(texts('.names .value', answers), [
-      '23 °C',
-      'battery low: 8 %',
-      'level 3 4 min ago',
-      'moisture 40 % 2 h ago',
-      'Online',
-    ])
+    equal(texts('.names .value', answers), ['23 °C', '3 4 min ago · level', '40 % 2 h ago · moisture'])
+    equal(texts('.others .name', answers), ['app'])
     equal(texts('.lead .warn', answers), [' Low battery: bath.'])
   },
 }
