@@ -38,7 +38,7 @@ func TestTheRuleForAllDetectorsNamesThoseItCannotRead(t *testing.T) {
 	s.send(hub, "devices/hub/Guessed", `{"smoke": false}`, false)
 	s.send(hub, "devices/hub/Attic", "ON", false)
 	s.ctl("watch-device", values{"all": "detectors", "interval": "1s"})
-	s.matches("Attic", "Smoke is on, which means smoke")
+	s.matches("Attic", "Smoke detected")
 	s.probeSays("home: detectors", "the rule cannot read the template of Hall (Smoke)")
 	s.at(0).shows("problems", nil, "; the rule cannot read") // after the smoke
 }
@@ -62,7 +62,7 @@ func TestAMatchSaysWhichThermometer(t *testing.T) {
 	s.send(hub, "devices/hub/cellar", `{"temperature": 12}`, false)
 	s.showsValue("hub", "attic temperature 35 with 1 pointscellar temperature 12 with 1 points")
 	s.ctl("watch-device", values{"device": "hub", "value": "attic temperature", "above": "30", "interval": "1s"})
-	s.matches("hub", "attic temperature is 35, above 30")
+	s.matches("hub", "Attic temperature is 35, above 30")
 
 	s.declare(hub, "1", "Probe", `"p": "sensor", "name": "Air"`)
 	s.declare(hub, "2", "Probe", `"p": "sensor", "name": "Air"`)

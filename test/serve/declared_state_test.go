@@ -81,7 +81,7 @@ func TestImportedMessagesAreNoSignsOfLife(t *testing.T) {
 	answers(s, "device", values{"device": "In bath"}, "1", func(d devices.DeviceDetail) string { return fmt.Sprint(len(d.Matches)) })
 	s.hasState("In cellar", "declared:In cellar unknown")
 	s.hasState("hall", "zigbee:hall unknown")
-	answers(s, "device-timeline", values{"device": "hall"}, "true (last known)", func(l devices.DeviceTimeline) (text string) {
+	answers(s, "device-timeline", values{"device": "hall"}, "detected (last known)", func(l devices.DeviceTimeline) (text string) {
 		for _, v := range l.Values {
 			text += v.Meaning
 		}

@@ -67,7 +67,7 @@ func TestDeclaredDevices(t *testing.T) {
 		s.declare(hub, "2", "Attic", thermometer)
 		s.send(hub, "devices/hub/Hall", "2", false)
 		s.showsValue("Attic", "Air 17.2°C with 2 points")
-		s.matches("Hall", "Smoke is on, which means smoke")
+		s.matches("Hall", "Smoke detected")
 
 		s.ctl("watch-device", values{"device": "Attic", "value": "Air", "above": "30", "interval": "1s"})
 		s.ctl("watch-device", values{"device": "Attic", "interval": "1s"})
@@ -86,7 +86,7 @@ func TestDeclaredDevices(t *testing.T) {
 		s.start()
 		s.showsValue("declared:hub/Hall", "Smoke on with 0 points")
 		s.showsValue("Loft", "Air 31.5°C with 1 points")
-		s.matches("Hall", "Smoke is on, which means smoke")
+		s.matches("Hall", "Smoke detected")
 		s.send(s.dial(0, "hub", client.Options{ClientID: "hub"}), "homeassistant/device/1/config", "", false)
 		s.lists(values{"match": "Hall"}, "")
 	})

@@ -35,7 +35,7 @@ func deviceFaults() []deviceFault {
 			s.send(c, "devices/cellar/state", `{"water_leak":true}`, false)
 			s.send(c, "devices/cellar/state", `{"battery":90}`, false)
 		}},
-		{"freezer", "value", "temperature is -4, above -15", func(s *site, name string) {
+		{"freezer", "value", "Temperature is -4, above -15", func(s *site, name string) {
 			c := s.dial(2, name, client.Options{ClientID: name})
 			s.send(c, "devices/freezer/temperature", "-20", true)
 			s.send(c, "devices/freezer/temperature", "-4", false)

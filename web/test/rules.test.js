@@ -148,7 +148,7 @@ test('rules on values', async (t) => {
     await openView(page, 'now')
     const leak = () =>
       list.forEach((it) => gateway.publish(`zigbee2mqtt/${it.friendly_name}`, '{"water_leak":true}'))
-    await sendUntil(leak, 'and 1 more report a leak.', 'cellar Alarm', '<b>bath Alarm', 'Silence alert…')
+    await sendUntil(leak, 'and 1 more report a leak.', 'cellar Leak detected', '<b>bath Leak detected', 'Silence alert…')
     await looksRight(page, 'rule-now-leaks')
     await click(page, 'a', 'Show all')
     await showsAll(page, 'Forget…')

@@ -3,6 +3,7 @@ package reading
 import (
 	"cmp"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -36,11 +37,13 @@ func ZigbeeMeaning(field, text string) string {
 	return ""
 }
 
-// Meaning returns what the value of a detector or a battery warning stands for, such as dry, or "".
+// Meaning returns what the value of a detector, a battery warning or a relay stands for, such as dry, or "".
 func (r *Reading) Meaning() string {
 	switch d := r.Detection(); {
-	case r.Name() == "battery_low" && (r.Text == "true" || r.Text == "false"):
-		return StateWord("battery", r.Text == "true")
+	case r.Name() == "battery_low":
+		return map[string]string{"true": "low", "false": "normal"}[r.Text]
+	case r.Name() == "output": // of a Shelly
+		return map[string]string{"true": "on", "false": "off"}[r.Text]
 	case d != Calm && d != Alarm:
 		return ""
 	case r.Hazard() == Leak:
@@ -62,14 +65,22 @@ var (
 	hasInnerCapital = regexp.MustCompile(`^\p{Ll}\p{Lu}`) // as in pH and kWh
 )
 
+// fillerWords say nothing about a value that its device class does not say.
+var fillerWords = strings.Fields("air alarm co level sensor simple state status value")
+
 // ReadableName returns the label of a value, without the name of its device. The device class, which may be "",
-// replaces a name that was not written for people.
+// replaces a name that adds nothing to it, or that only appends a few letters to the name of the device.
 func ReadableName(device, name, class string) string {
 	normalize := strings.NewReplacer("_", " ", "-", " ").Replace
+	isAbbreviation := false
 	if n := len(device) + 1; n > 1 && len(name) > n && strings.EqualFold(normalize(name[:n]), normalize(device+" ")) {
 		name = name[n:]
+		isAbbreviation = len(name) <= 3 && strings.Trim(name, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") == ""
 	}
-	if class != "" && (strings.Contains(name, "_") || name == strings.ToLower(name) || len(name) <= 3) {
+	addsToClass := slices.ContainsFunc(strings.Fields(strings.ToLower(normalize(name))), func(word string) bool {
+		return !slices.Contains(fillerWords, word) && !slices.Contains(strings.Split(class, "_"), word)
+	})
+	if class != "" && (isAbbreviation || !addsToClass) {
 		name = class
 	}
 	name = cmp.Or(plainWords[strings.ToLower(name)], name)

@@ -64,7 +64,11 @@ func (m Match) Readable() string {
 	parts := wordsPattern.FindStringSubmatch(m.Words)
 	switch {
 	case m.Until.IsZero() && m.Hazard() != "":
-		return reading.ReadableName("", strings.TrimPrefix(m.Hazard(), "a "), "") + " detected"
+		hazard := reading.ReadableName("", strings.TrimPrefix(m.Hazard(), "a "), "")
+		if strings.Contains(m.Words, " has been ") { // the value is good again
+			return hazard + " was detected"
+		}
+		return hazard + " detected"
 	case parts == nil || slices.Contains(endsWithoutRecovery, m.Words):
 		return m.Words
 	}

@@ -10,6 +10,8 @@ func TestAMatchIsReadable(t *testing.T) {
 	for want, m := range map[string]Match{
 		"Door is open":                          {Device: "Shed", Words: "Shed_door_state_simple is open", class: "door"},
 		"Battery is low":                        {Field: "battery_low", Words: "battery_low is true"},
+		"Gas was detected":                      {Field: "gas", Value: "true", Words: "gas has been true"},
+		"Output is on":                          {Topic: "relay/events/rpc", Field: "switch:0.output", Words: "output is true"},
 		"Contact is open":                       {Topic: zigbee, Field: "contact", Words: "contact is false (open)"},
 		"Occupancy has been detected":           {Topic: zigbee, Field: "occupancy", Words: "occupancy has been true"},
 		"Occupancy is true":                     {Topic: "desk", Field: "occupancy", Words: "occupancy is true"},

@@ -11,9 +11,6 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/parts/devices/zigbee"
 )
 
-// outputWords are the display words for the values of a Shelly's field `output`.
-var outputWords = map[string]string{"true": "on", "false": "off"}
-
 func seriesOf(values []current.Value) []DeviceSeries {
 	all := make([]DeviceSeries, len(values))
 	for i := range values {
@@ -31,8 +28,6 @@ func newSeries(v *current.Value) DeviceSeries {
 	switch {
 	case v.OnMains:
 		latest.Meaning = "external power"
-	case latest.Name == "output":
-		latest.Meaning = outputWords[v.Text]
 	case latest.Name == "state" && strings.HasPrefix(v.Field, "input:"): // a Shelly's wall switch, not its relay
 		latest.Name = "input"
 	default:

@@ -87,9 +87,11 @@ export const batteryText = (it) => (isNumber(it) ? `Battery low: ${valueText(it)
 /** @param {Value} it */
 const isNumber = ({ value }) => value !== '' && Number.isFinite(Number(value))
 
-/** Whether a value is a number or a short state, rather than a payload that Myelin cannot interpret. @param {Value} it */
-export const isReading = (it) =>
-  !it.raw && (isNumber(it) || it.meaning !== undefined || !/^.{33}|\d{9}|[\p{Cc}{}]/su.test(it.value))
+/** Payloads that Myelin cannot interpret: those with control characters, objects, and a time followed by numbers. */
+const uninterpreted = /\p{Cc}|^\{|^\d{9,}(\.\d+)?:/u
+
+/** @param {Value} it */
+export const isReading = (it) => !it.raw && !uninterpreted.test(it.value)
 
 /** Whether a value is a reading that says more than the state of its device. @param {Value} it */
 export const isInformative = (it) => isReading(it) && !/^(online|offline)$/i.test(it.value)
