@@ -107,6 +107,12 @@ var intendedDifferences = []difference{
 		guide:   "also clear its unretained values",
 		changes: []string{"device show plug: [plug].removal[…", "device show porch: [porch].removal[#3] was nothing, is a row"},
 	},
+	{
+		release: "4f0ab76b",
+		reason:  "a finding names a value as the web UI does",
+		guide:   "the texts of findings use readable",
+		changes: []string{"… was 'tank is 5, below 10', is 'Tank is 5, below 10'"},
+	},
 }
 
 // newSetting is a change that needs no reason, like a new field.

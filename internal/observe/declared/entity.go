@@ -120,7 +120,7 @@ func (e *Entity) Meaning(text string) string {
 	return ""
 }
 
-// ClassAmong returns the class that can serve as the entity's label, or "" if another entity of its device has the same.
+// ClassAmong returns the class that can serve as the entity's label, or "" if another of these entities has it too.
 func (e *Entity) ClassAmong(all []*Entity) string {
 	class := func(x *Entity) string {
 		if x.Component == "binary_sensor" {
