@@ -91,7 +91,7 @@ func (p StatusPage) Verdict() string {
 	unknown := p.count(StatusUnknown)
 	switch {
 	case all == 0:
-		return "No service is shown here."
+		return "No services are listed."
 	case bad == all && all > 1:
 		return "All services have problems."
 	case bad == 1 && all > 1:
@@ -101,13 +101,13 @@ func (p StatusPage) Verdict() string {
 	case bad > 0:
 		return "The service has problems."
 	case unknown == all:
-		return "Nothing is measured at the moment."
+		return "No current data."
 	case unknown > 0:
-		return "No problem is known."
+		return "No known problems."
 	case all == 1:
-		return "The service works."
+		return "The service is operational."
 	}
-	return "All services work."
+	return "All services are operational."
 }
 
 // Find returns the service with the given title, and reports whether it exists.

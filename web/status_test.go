@@ -10,14 +10,14 @@ import (
 
 func TestStatusVerdict(t *testing.T) {
 	for states, want := range map[string]string{
-		"":                                "No service is shown here.",
-		StatusWorks:                       "The service works.",
+		"":                                "No services are listed.",
+		StatusWorks:                       "The service is operational.",
 		StatusFails:                       "The service has problems.",
-		StatusWorks + "," + StatusWorks:   "All services work.",
+		StatusWorks + "," + StatusWorks:   "All services are operational.",
 		StatusWorks + "," + StatusFails:   "1 of 2 services has problems.",
 		StatusFails + "," + StatusFails:   "All services have problems.",
-		StatusWorks + "," + StatusUnknown: "No problem is known.",
-		StatusUnknown:                     "Nothing is measured at the moment.",
+		StatusWorks + "," + StatusUnknown: "No known problems.",
+		StatusUnknown:                     "No current data.",
 	} {
 		var p StatusPage
 		for _, state := range strings.FieldsFunc(states, func(r rune) bool { return r == ',' }) {

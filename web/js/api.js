@@ -115,15 +115,18 @@ export async function request(path, init) {
     ...(token.get() && { 'myelin-authorization': `Bearer ${token.get()}` }),
   }
   const answer = await fetch(base + path, { ...init, headers }).catch(() => {
-    throw problem(0, 'Myelin does not answer.', 'Is it running, and does the network work?')
+    throw problem(0, 'Myelin is not responding.', 'Check that it is running and reachable.')
   })
   if (isLoginOfProxy(answer))
-    throw problem(0, 'A proxy has answered in place of Myelin.', 'Reload the page to log in there.')
+    throw problem(0, 'A proxy responded instead of Myelin.', 'Reload the page to log in to the proxy.')
   const date = Date.parse(answer.headers.get('date') ?? '')
   ahead = Math.abs(date - Date.now()) > 2000 ? date - Date.now() : 0
   if (answer.ok) return answer
   const details = await answer.json().catch(() => undefined)
-  throw { ...problem(answer.status, `The answer was ${answer.status} ${answer.statusText}.`), ...details }
+  throw {
+    ...problem(answer.status, `The server responded with ${answer.status} ${answer.statusText}.`),
+    ...details,
+  }
 }
 
 /** @param {Response} answer */
@@ -158,7 +161,7 @@ async function lastLine(answer, grows) {
   const rest = await readPieces(answer, '\n', (lines) => {
     for (const line of lines) grows(JSON.parse((last = line)))
   }).catch(() => {
-    throw problem(0, 'The connection broke before the answer was complete.')
+    throw problem(0, 'The connection was lost before the response was complete.')
   })
   return rest || last
 }

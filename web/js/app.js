@@ -77,12 +77,12 @@ async function open() {
   if (!same) {
     const hash = location.hash
     const module = await import(`./views/${wanted}.js`).catch(() => undefined)
-    if (!module) return say('Myelin does not answer. The view opens when it does.', true)
+    if (!module) return say('Myelin is not responding. The view will open when it is back.', true)
     const sheets = module.default.style === true ? [wanted] : (module.default.style ?? [])
     const styled = await Promise.all(sheets.map(style))
     if (hash !== location.hash) return // another view was chosen meanwhile
     if (styled.includes(false))
-      say('The style of this view did not load. Reload the page to try again.', true)
+      say('The stylesheet for this view failed to load. Reload the page to try again.', true)
     memory = {}
     shown = { name: wanted, view: module.default, queries: {}, last: {} }
   }
@@ -115,7 +115,7 @@ function follow(retry = false) {
 const tooLong = (path) => ({
   path,
   status: 414,
-  body: problem(414, 'The name is too long for the page.', 'The command myelin ctl shows it.'),
+  body: problem(414, 'The name is too long for the web UI.', 'Use myelin ctl instead.'),
 })
 
 /** @type {Map<string, Promise<boolean>>} */
@@ -142,7 +142,7 @@ function style(name) {
 }
 
 function render() {
-  if (!visitor) return draw(document.body, h('main', waitingFor('Asking Myelin…')))
+  if (!visitor) return draw(document.body, h('main', waitingFor('Loading…')))
   if (visitor.role === 'open') {
     document.title = 'Log in · Myelin'
     return draw(document.body, h('main.login', { key: 'login' }, logIn(visitor)))
@@ -200,7 +200,7 @@ function content({ view, queries, last }) {
     if (answer?.status === 200) data[name] = last[name] = answer.body
     else if (!answer && name in last) data[name] = last[name]
     else if (!answer && query.later) continue
-    else if (!answer) return waitingFor('Asking Myelin…')
+    else if (!answer) return waitingFor('Loading…')
     else if (!query.optional && !query.harmless?.includes(answer.status)) return failed(answer.body)
   }
   return view.draw(data, page())
@@ -270,7 +270,7 @@ const waitingFor = (text) => h('div.waiting', { role: 'status' }, logo(), h('p',
 
 /** @param {Problem} wrong */
 const failed = ({ detail, hint }) => [
-  h('header.head', h('h1', 'This cannot be shown.')),
+  h('header.head', h('h1', 'This view cannot be displayed.')),
   h('p.reason', { role: 'alert' }, h('b', asSentence(detail)), hint && ` ${asSentence(hint)}`),
 ]
 
@@ -283,10 +283,10 @@ const lost = (since) =>
     h(
       'p',
       h('b', `No contact with Myelin for ${age(since, now())}.`),
-      ` What you see is from ${clock(since, true)}.`,
+      ` Showing data from ${clock(since, true)}.`,
       ' If you log in through a proxy, reload the page.',
     ),
-    button('Try now', () => follow(true)),
+    button('Retry now', () => follow(true)),
   )
 
 /** @param {Answer<'/session'>} who */
@@ -295,7 +295,7 @@ const logIn = (who) =>
     'form',
     { submit: onSubmit(logInWith) },
     logo(),
-    h('h1', who.healthy ? 'Myelin works.' : 'Myelin does not work.'),
+    h('h1', who.healthy ? 'Myelin is healthy.' : 'Myelin is unhealthy.'),
     h('p.soft', 'Log in to see more.'),
     h('input', { hidden: true, autocomplete: 'username', value: 'myelin' }), // password managers ask for one
     h('label', { htmlFor: 'token' }, 'Token'),
@@ -313,7 +313,7 @@ const logIn = (who) =>
     h(
       'div',
       { id: 'help' },
-      h('p.soft', 'On the machine of the broker, this prints a link that logs you in:'),
+      h('p.soft', 'To get a login link, run this on the broker’s host:'),
       h('pre', 'myelin ctl open'),
     ),
   )
@@ -330,7 +330,7 @@ async function logOut() {
     if (token.get().startsWith('session_')) await send('DELETE', '/session')
   } catch (error) {
     const failure = /** @type {Problem} */ (error)
-    if (failure.status !== 401) refused = `Only this browser has forgotten the login: ${explain(failure)}`
+    if (failure.status !== 401) refused = `Logged out in this browser only: ${explain(failure)}`
   }
   forgetLogin()
 }
@@ -351,13 +351,13 @@ async function meet() {
   } catch (error) {
     const { status, detail } = /** @type {Problem} */ (error)
     if (status !== 401) {
-      draw(document.body, h('main', waitingFor(`${detail} Trying again.`)))
+      draw(document.body, h('main', waitingFor(`${detail} Retrying.`)))
       await new Promise((resolve) => setTimeout(resolve, 2000))
       return meet()
     }
     refused = token.get().startsWith('session_')
-      ? 'You were logged out: the session has ended.'
-      : 'There is no such token. Was it removed?'
+      ? 'Your session has ended. Log in again.'
+      : 'Unknown token. It may have been removed.'
     token.set('')
     visitor = await send('GET', '/session').catch(() => ({
       role: 'open',

@@ -24,7 +24,7 @@ export function decode(bytes) {
 
   /** @param {number} size */
   const take = (size) => {
-    if (size > bytes.length - at) throw new Error('The data ends too early.')
+    if (size > bytes.length - at) throw new Error('Unexpected end of data.')
     at += size
     return at - size
   }

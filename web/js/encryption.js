@@ -77,7 +77,7 @@ export async function forget(name) {
 export async function add(text) {
   const file = parseJSON(text)
   if (typeof file?.name !== 'string' || !file.private_key || !file.authority)
-    throw new Error('This is not the file of a device. `myelin key grant --create` creates one.')
+    throw new Error('This is not a device key file. Create one with `myelin key grant --create`.')
   /** @type {Device} */
   const device = {
     name: file.name,
@@ -166,7 +166,7 @@ export const isSealed = (payload) => sealedHead.every((byte, i) => payload[i] ==
 /** The key and the IV of a sender. @param {Key} key @param {ArrayLike<number>} names */
 async function sender(key, names) {
   const { code, bytes } = algorithms[key.algorithm] ?? {}
-  if (!code) throw new Error(`Browsers do not have ${key.algorithm}.`)
+  if (!code) throw new Error(`Browsers do not support ${key.algorithm}.`)
   const info = join(utf8('myelin payload 1\0'), [code], names)
   const bits = await crypto.subtle.deriveBits(
     { name: 'HKDF', hash: 'SHA-256', salt: new Uint8Array(), info },
@@ -220,7 +220,7 @@ export async function open(topic, payload) {
     } catch {
       if (!sameTopic) throw new Error('It was published to another topic.')
     }
-    throw new Error('It was changed.')
+    throw new Error('It was modified.')
   }
   throw new Error('This browser does not have its key.')
 }
@@ -241,7 +241,7 @@ const series = { sender: pageSender + random(30), next: random(47) }
  */
 export async function seal(device, topic, payload) {
   const keys = keysFor(device, topic)
-  if (!keys.length) throw new Error('Not published: the key of this topic was taken from this browser.')
+  if (!keys.length) throw new Error('Not published: the key for this topic was removed from this browser.')
   const seconds = Date.now() / 1000
   const key = keys.findLast((it, i) => it.from <= seconds || revokes(keys, i)) ?? keys[keys.length - 1]
   const names = [...number(key.id, 2), ...number(series.sender, 4)]

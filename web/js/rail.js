@@ -16,7 +16,7 @@ export const rail = (entries, problems, foot) =>
   h(
     'nav.rail',
     { ariaLabel: 'Views', key: 'rail' },
-    h('a.skip', { href: '#main', click: skip }, 'Skip to the view'),
+    h('a.skip', { href: '#main', click: skip }, 'Skip to content'),
     h('a.brand', { href: '#/now' }, logo(), 'Myelin'),
     h(
       'ul',

@@ -42,7 +42,7 @@ test('stored users', async (t) => {
     await click(page, 'button', 'Add')
     password = await shownPassword()
     await showsAll(page, 'Not connected yet.', `Port ${program.mqtt} without TLS`, `Password ${password}`)
-    await showsAll(page, 'User lamp', 'May send tele/lamp/#')
+    await showsAll(page, 'User lamp', 'May publish tele/lamp/#')
     await page
       .browserContext()
       .overridePermissions(new URL(page.url()).origin, ['clipboard-read', 'clipboard-sanitized-write'])
@@ -51,16 +51,16 @@ test('stored users', async (t) => {
     assert.equal(await page.evaluate(() => navigator.clipboard.readText()), await shownSecret())
 
     await assert.rejects(connect(program.mqtt, 'plug', { user: 'lmap', password }))
-    await showsAll(page, 'Is this the device? A client with the user name lmap was refused')
+    await showsAll(page, 'Is this the device? A client with username lmap was refused')
     await assert.rejects(lamp('wrong'))
-    await showsAll(page, 'It was refused', 'wrong user name or password')
+    await showsAll(page, 'Connection refused', 'wrong user name or password')
   })
 
   await t.test('it connects, and a denied topic is allowed', async (t) => {
     const device = await lamp(password)
     t.after(() => device.end())
     device.publish('hall/<b>light', 'on', true)
-    await showsAll(page, 'Online for', 'hall/<b>light to send')
+    await showsAll(page, 'Online for', 'hall/<b>light to publish')
     await looksRight(page, 'added')
     await click(page, 'button', 'Allow…')
     await showsAll(page, 'Only what was denied hall/<b>light')
@@ -108,7 +108,7 @@ test('stored users', async (t) => {
   await t.test('the user gets a new password, and is disabled, enabled and removed', async () => {
     await more(page, 'New password…')
     await click(page, '[name=revoke]')
-    await confirm('Create it')
+    await confirm('Create password')
     await assert.rejects(lamp(password))
     password = await shownPassword()
     const closed = once((await lamp(password)).socket, 'close')

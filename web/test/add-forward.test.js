@@ -41,7 +41,7 @@ test('bridges and sinks from the form', async (t) => {
     assert.doesNotMatch(await textOf(page), /configuration|sinks:/)
     await looksRight(page, 'forwards-empty')
     await click(page, 'button', 'Add a bridge or sink')
-    await showsAll(page, 'Name some topics')
+    await showsAll(page, 'Enter topics to preview')
     await looksRight(page, 'add-forward-empty')
     await fill({ topics: 'zigbee2mqtt/{device}' })
     await showsAll(
@@ -58,10 +58,10 @@ test('bridges and sinks from the form', async (t) => {
     await showsAll(page, 'No recent or retained message matches')
     await program.ctl('publish', 'garden/roses', '17')
     await showsAll(page, 'bed=roses,topic=garden/roses value=17')
-    await click(page, 'button', 'Type one')
+    await click(page, 'button', 'Enter a message')
     await page.locator('.typed textarea').fill('18')
     await showsAll(page, 'bed=roses,topic=garden/roses value=18')
-    await click(page, 'button', 'Use a real one')
+    await click(page, 'button', 'Use a real message')
     await showsAll(page, 'value=17')
   })
 
@@ -91,10 +91,10 @@ test('bridges and sinks from the form', async (t) => {
 
   await t.test('the saved sink delivers', async () => {
     await click(page, 'button', 'Save')
-    await showsAll(page, `InfluxDB at http://127.0.0.1:${port}/sensors`, 'No message yet')
+    await showsAll(page, `InfluxDB at http://127.0.0.1:${port}/sensors`, 'No messages yet')
     await report('hall')
     await arrives(/bucket=sensors.* mqtt,device=hall/)
-    await showsAll(page, '1 passed on')
+    await showsAll(page, '1 forwarded')
   })
 
   await t.test('an edit asks for the token again, and keeps the queue', async () => {
@@ -125,7 +125,7 @@ test('bridges and sinks from the form', async (t) => {
     await far.ctl('publish', 'cabin/door', 'ajar', '--retain')
     await click(page, 'button', 'Add a bridge or sink')
     await click(page, 'label', 'Another broker')
-    await showsAll(page, 'Topics to fetch from it')
+    await showsAll(page, 'Topics to receive')
     await fill({
       name: 'cabin',
       address: `mqtt://127.0.0.1:${far.mqtt}`,
@@ -166,14 +166,14 @@ test('bridges and sinks from the form', async (t) => {
   await t.test('removing says what becomes of the waiting messages', async () => {
     await openView(page, 'forwards')
     await click(page, 'button', 'Remove…')
-    await showsAll(page, 'Remove cabin?', 'No message waits for it.')
+    await showsAll(page, 'Remove cabin?', 'Its queue is empty.')
     await click(page, 'dialog button', 'Remove')
     await until('the bridge is gone', async () => !(await textOf(page)).includes('Bridge to'))
     away = true
     await report('roof')
     await showsAll(page, 'graphs cannot reach InfluxDB')
     await click(page, 'button', 'Remove…')
-    await showsAll(page, 'Messages that wait or were rejected: 1. They stay')
+    await showsAll(page, 'Queued or rejected messages: 1. They are kept')
     await click(page, 'dialog button', 'Remove')
     await click(page, 'button', 'Delete…')
     await click(page, 'dialog button', 'Remove')

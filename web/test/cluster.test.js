@@ -37,8 +37,8 @@ test('the nodes of a cluster', { timeout: 300_000 }, async (t) => {
   await page.locator('.tabs a[href="#/cluster"]').click()
   await shows(
     'All 3 nodes are ready',
-    'n0 (this one) ready',
-    'other settings: monitor.config, queue.max_messages',
+    'n0 (this node) ready',
+    'settings differ: monitor.config, queue.max_messages',
   )
   await shows('runs the monitor', 'can take over the monitor')
 
@@ -48,7 +48,7 @@ test('the nodes of a cluster', { timeout: 300_000 }, async (t) => {
   await page.evaluate(() => void (location.hash = '#/devices'))
   await shows('lamp 127.0.0.1 Online')
   await page.evaluate(() => void (location.hash = '#/device?id=lamp'))
-  await shows('Online for', 'Node n1', 'It subscribes to lamp/set')
+  await shows('Online for', 'Node n1', 'Subscribed to lamp/set')
   await page.evaluate(() => void (location.hash = '#/cluster'))
 
   await until('a drain begins', () => nodes[0].ctl('cluster', 'drain', 'n2').then(() => true)) // not during an election
@@ -57,9 +57,9 @@ test('the nodes of a cluster', { timeout: 300_000 }, async (t) => {
   await shows('n2 unreachable')
   await looksRight(page, 'cluster')
   await page.evaluate(() => void (location.hash = '#/devices'))
-  await shows('The node n2 is unreachable. Devices that use only that node')
+  await shows('Node n2 is unreachable. Devices that use only that node')
   await looksRight(page, 'devices-node-down')
   await page.evaluate(() => void (location.hash = '#/now'))
-  await shows('The broker needs attention.', 'The node n2 is unreachable', 'Nodes 2 of 3 ready')
+  await shows('The broker needs attention.', 'Node n2 is unreachable', 'Nodes 2 of 3 ready')
   await looksRight(page, 'now-node-down')
 })

@@ -51,7 +51,7 @@ test('a comparison as a chart', async (t) => {
   await page.goto(String((await program.ctl('open')).match(/http\S+/)?.[0]))
   await page.waitForSelector('main.now .view h1')
   await page.evaluate(() => void (location.hash = '#/compare'))
-  await opens(bad, 'bad.json does not have results')
+  await opens(bad, 'bad.json does not contain the output')
   await opens(good, 'mqtt5-qos1', 'http1-new', 'at least once', `${result.round_trips}`, 'Battery, Wi-Fi')
   await opens(good, 'With TCP/IP headers', 'key exchange X25519')
   const widths = await page.$$eval('.bar', (all) => all.map((it) => it.getBoundingClientRect().width))

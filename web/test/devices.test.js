@@ -71,7 +71,7 @@ test('devices with stored users', async (t) => {
     assert.deepEqual((await ask('/access/users')).items, [])
     await looksRight(page, 'import')
     await click(page, 'button', 'Import')
-    await click(page, 'button', 'Download the passwords')
+    await click(page, 'button', 'Download passwords')
     const saved = await until('they are saved', () =>
       readFile(join(program.folder, 'myelin-passwords.csv'), 'utf8'),
     )
@@ -145,7 +145,7 @@ test('devices with stored users', async (t) => {
     await go('#/users?match=esphome')
     await lists(page, 'greenhouse')
     await go('#/client?id=esp-01')
-    await showsAll(page, 'greenhouse', 'Connection details', 'From it', '1 subscription', 'Queue size')
+    await showsAll(page, 'greenhouse', 'Connection details', 'From device', '1 subscription', 'Queue size')
     await looksRight(page, 'device-details')
     await go('#/user?name=garage')
     await showsAll(page, 'Never online', 'Not connected yet.')
@@ -156,7 +156,7 @@ test('devices with stored users', async (t) => {
     await page.locator('[name=filter]').fill('devices/garage/open')
     await page.locator('[name=client]').fill('garage')
     await confirm(page, 'Add')
-    await showsAll(page, 'It subscribes to devices/garage/open. Messages wait ')
+    await showsAll(page, 'Subscribed to devices/garage/open. Messages are queued ')
     await click(page, 'button', 'Send a message…')
     await page.locator('dialog [name=payload]').fill('<i>now')
     await confirm(page, 'Publish')
@@ -244,9 +244,9 @@ test('devices with stored users', async (t) => {
     await openView(page, 'device', 'name=tablets')
     await showsAll(page, 'Shared by 2 clients')
     await click(page, '.children a', 'tablet-hall')
-    await showsAll(page, 'It shares this with the other clients of tablets', 'Battery 64')
+    await showsAll(page, 'These permissions are shared by all clients of tablets', 'Battery 64')
     await open('attic')
-    await showsAll(page, 'It connects through zigbee', 'Humidity 61')
+    await showsAll(page, 'This device connects through zigbee', 'Humidity 61')
     await program.ctl('pub', '-t', 'zigbee2mqtt/attic/set', '-m', 'identify')
     await showsAll(page, 'Command from Myelin zigbee2mqtt/attic/set identify')
     assert.doesNotMatch(await textOf(page), /\{"humidity"/)
@@ -268,7 +268,7 @@ test('devices with stored users', async (t) => {
     await page.keyboard.press('Escape')
     assert.equal(await page.$('.menu[open]'), null)
     for (const key of /** @type {const} */ (['Enter', 'Tab', 'Enter'])) await page.keyboard.press(key)
-    await showsAll(page, 'What it uses')
+    await showsAll(page, 'Resource usage')
   })
 
   await t.test('a reader sees values, but no rights, settings, waiting payloads or actions', async (t) => {
@@ -287,7 +287,7 @@ test('devices with stored users', async (t) => {
     await showsAll(reader, '1 message is waiting')
     assert.doesNotMatch(
       await textOf(reader),
-      /What it may do|Its settings|<i>now|Alert me|Add a topic|Send a message/,
+      /Permissions|Device settings|<i>now|Alert me|Add a topic|Send a message/,
     )
   })
 
@@ -348,9 +348,9 @@ test('devices without stored users', async (t) => {
     const timer = setInterval(() => meters[7].publish('meters/7', '{"kwh":1840}'), 200)
     t.after(() => clearInterval(timer))
     await click(page, 'a', 'meter-07')
-    await showsAll(page, 'Online for', 'kWh 1840', 'only live values appear', 'Messages are not kept')
+    await showsAll(page, 'Online for', 'kWh 1840', 'only live values appear', 'Messages are not queued')
     await meters[7].subscribe('tariff')
-    await showsAll(page, 'Messages are not kept while it is offline. Its subscriptions have QoS 0.')
+    await showsAll(page, 'Messages are not queued while the device is offline. Its subscriptions have QoS 0.')
     await looksRight(page, 'device-anonymous')
   })
 
@@ -358,11 +358,11 @@ test('devices without stored users', async (t) => {
     for (const it of meters.slice(20, 32)) it.socket.destroy()
     await openView(page, 'devices')
     await showsAll(page, '12 devices went offline together')
-    await click(page, 'button', 'Show them')
+    await click(page, 'button', 'Show devices')
     await lists(page, ...names.slice(20, 32))
     await looksRight(page, 'devices-outage')
     await click(page, 'button', 'End old sessions…')
-    await showsAll(page, 'There are none.')
+    await showsAll(page, 'No sessions match.')
     await confirm(page, 'Cancel')
   })
 

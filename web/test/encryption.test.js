@@ -70,10 +70,10 @@ test('encrypted payloads', async (t) => {
     await page.goto(String(link))
     await page.waitForSelector('main.now .view h1')
     await page.evaluate(() => void (location.hash = '#/topics?topic=home/kitchen'))
-    await shows('It is encrypted. Add keys…')
+    await shows('The payload is encrypted. Add keys…')
     await shows('Keys… Publish…')
     await press('Add keys…')
-    await shows('the server of this page could change the page to read your messages')
+    await shows('the server could modify the web UI to read your messages')
     const input = await page.waitForSelector('dialog input[type=file]')
     await /** @type {import('puppeteer-core').ElementHandle<HTMLInputElement>} */ (input).uploadFile(
       file('page'),
@@ -169,7 +169,7 @@ test('encrypted payloads', async (t) => {
       }),
     )
     await publish('home/light', 'dim')
-    await notified(page, 'Not published: the key of this topic was taken from this browser.')
+    await notified(page, 'Not published: the key for this topic was removed from this browser.')
     assert.deepEqual(faults, [])
   })
 })

@@ -95,13 +95,13 @@ test('the view of a client tells an error from a client that is not there', asyn
   await page.goto(`${address}#/client?id=broken`)
   await shows('The disk cannot be read. Look into the log.')
   await page.evaluate(() => void (location.hash = '#/client?id=gone'))
-  await shows('Offline, and without a session')
+  await shows('Offline, no session')
 })
 
 test('the view of the devices says what the silent ones have in common', async () => {
   await page.goto(`${address}#/devices`)
-  await shows('Of the 5 that need attention, 4 publish below home/hall/ (like 5 % of the others)')
-  await shows('and all are in the network 10.0.7.0/24')
+  await shows('Of the 5 that need attention, 4 publish under home/hall/ (as do 5 % of the others)')
+  await shows('and all are on network 10.0.7.0/24')
 })
 
 test('Now and Devices say that the disk is full, and that the broker is overloaded', async (t) => {
@@ -111,7 +111,7 @@ test('Now and Devices say that the disk is full, and that the broker is overload
   answers['/stats'] = [200, { load: 'busy', load_reason: 'memory is scarce' }]
   await page.goto('about:blank')
   await page.goto(`${address}#/devices`)
-  await shows('The disk is full. The history records nothing new')
+  await shows('The disk is full. The history is not being recorded')
   await shows('The broker is overloaded. New clients are refused.')
   await page.evaluate(() => void (location.hash = '#/now'))
   await shows('Memory is scarce.')
@@ -134,7 +134,7 @@ test('a view opens without its stylesheet, says so, and loads it the next time',
   lost.add('/css/devices.css')
   await page.evaluate(() => void (location.hash = '#/devices'))
   await page.waitForSelector('main.devices table')
-  await notified(page, 'The style of this view did not load.')
+  await notified(page, 'The stylesheet for this view failed to load.')
   lost.clear()
   await page.evaluate(() => void (location.hash = '#/client?id=gone'))
   await page.waitForSelector('main.device h1')
@@ -160,5 +160,5 @@ test('an operator forgets a silent device', async () => {
   const sent = page.waitForRequest((request) => request.method() === 'DELETE')
   await page.locator('dialog button.main').click()
   assert.equal((await sent).url(), `${address}api/v1/monitor/probes/my%20home/devices?device=hall%2Flamp`)
-  await notified(page, 'The device is forgotten.')
+  await notified(page, 'Device forgotten.')
 })

@@ -24,7 +24,7 @@ test('a new device that does not trust the certificate', async (t) => {
 
   const device = await connect(program.mqtt, 'porch', { user: 'porch', password, ca })
   await device.subscribe('$share/lights/garden/#')
-  await showsAll(page, 'Online for', 'garden/# to read')
+  await showsAll(page, 'Online for', 'garden/# to subscribe')
   await device.end()
 
   await t.test('a zigbee2mqtt with a base topic of its own', async () => {
@@ -34,7 +34,7 @@ test('a new device that does not trust the certificate', async (t) => {
     await page.locator('[name=base]').fill('radio/shed/')
     await looksRight(page, 'base-topic')
     await click(page, 'button', 'Add')
-    await showsAll(page, 'base_topic: "radio/shed"', 'May send radio/shed/#', 'May read radio/shed/#')
+    await showsAll(page, 'base_topic: "radio/shed"', 'May publish radio/shed/#', 'May subscribe radio/shed/#')
     const password = (await textOf(page)).match(/password: "(\w+)"/)?.[1]
     const will = { topic: 'radio/shed/bridge/state', payload: 'offline' }
     const gateway = await connect(program.mqtt, 'shed', { user: 'shed', password, ca, will })

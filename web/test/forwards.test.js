@@ -33,9 +33,9 @@ test('the view Forwards', async (t) => {
 
   await t.test('shows a destination that refuses the forward', async () => {
     await program.ctl('publish', 'home/<b>door', 'open')
-    await showsAll(page, 'hook cannot reach its webhook', '401', 'Messages that wait: 1.')
+    await showsAll(page, 'hook cannot reach its webhook', '401', 'Messages waiting: 1.')
     await openView(page, 'forwards')
-    await showsAll(page, 'hook cannot reach its webhook', '401', 'set in myelin.yaml')
+    await showsAll(page, 'hook cannot reach its webhook', '401', 'defined in myelin.yaml')
     assert.doesNotMatch(await textOf(page), /Edit|Remove/)
     await click(page, 'button', 'Pause')
     await showsAll(page, 'hook is paused')
@@ -50,12 +50,12 @@ test('the view Forwards', async (t) => {
     await showsAll(page, 'home/<b>door', '400')
     await looksRight(page, 'forwards')
     status = 200
-    await click(page, 'button', 'Send them again')
-    await showsAll(page, 'Up to date', 'No message is set aside.')
+    await click(page, 'button', 'Retry all')
+    await showsAll(page, 'Up to date', 'The dead-letter queue is empty.')
   })
 
   await t.test('does not warn of a message without a value', async () => {
     await program.ctl('publish', 'home/well', 'none')
-    await showsAll(page, '1 left out: no value')
+    await showsAll(page, '1 skipped: no value')
   })
 })

@@ -83,7 +83,11 @@ test('a gap of the history', async (t) => {
   await openView(page, 'topics')
   await click(page, '.row .label', 'home')
   await click(page, '.row .label', 'attic')
-  await showsAll(page, '5 messages in the last month', 'disk full. The history lacks at least 4 messages')
+  await showsAll(
+    page,
+    '5 messages in the last month',
+    'disk full. The history is missing at least 4 messages',
+  )
   assert.match(await page.$eval('.recorded m-lines', (it) => it.ariaLabel ?? ''), /with 1 gap$/)
   await looksRight(page, 'history-gap')
 })

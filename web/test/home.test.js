@@ -66,7 +66,7 @@ test('a home of 32 devices', async (t) => {
 
   await t.test('commands are no values, and a log has no colour codes', async () => {
     await openView(page, 'device', 'name=hass')
-    await showsAll(page, 'Status online', 'Messages are not kept while it is offline.')
+    await showsAll(page, 'Status online', 'Messages are not queued while the device is offline.')
     await lacks(/brightness 180/i)
     await openView(page, 'device', 'name=attic')
     await showsAll(page, 'debug [D][sensor:094]: Sending state ')
@@ -77,7 +77,7 @@ test('a home of 32 devices', async (t) => {
     await showsAll(page, 'User washer', 'Replace…')
     await lacks(/Copy for|Certificate/)
     await click(page, 'button', 'Replace…')
-    await click(page, 'dialog button', 'Create it')
+    await click(page, 'dialog button', 'Create password')
     const copied = await page.evaluateHandle(() => {
       /** @type {string[]} */
       const all = []
@@ -90,7 +90,7 @@ test('a home of 32 devices', async (t) => {
 
   await t.test('a topic has its last payload from the history, and one chart', async () => {
     await openView(page, 'topics', 'topic=zigbee2mqtt/bath')
-    await showsAll(page, 'temperature: 23.5', 'from zigbee', 'Who gets it hass')
+    await showsAll(page, 'temperature: 23.5', 'from zigbee', 'Subscribers hass')
     await lacks(/, retained|Keys…|\$forward/)
     home.report()
     await click(page, 'label', 'live')
@@ -103,7 +103,7 @@ test('a home of 32 devices', async (t) => {
     await openView(page, 'topics', 'topic=cmnd/dryer/POWER')
     await showsAll(page, ', retained', 'BLINK')
     home.clients.dryer.publish('cmnd/dryer/POWER', '')
-    await showsAll(page, 'from dryer', 'Each new subscriber gets this message. BLINK')
+    await showsAll(page, 'from dryer', 'New subscribers receive this message. BLINK')
     await lacks(/, retained/)
     await looksRight(page, 'home-retained')
   })

@@ -51,7 +51,7 @@ test('an empty broker', async (t) => {
       'Import a list',
       `Port ${program.mqtt} with TLS`,
     )
-    await showsAll(page, 'No device is connected.')
+    await showsAll(page, 'No devices are connected.')
     await looksRight(page, 'now-empty')
     await program.ctl('pub', '-t', 'hello', '-m', 'there', '-q', '1')
     await until('its probe has run', async () => (await ask('/monitor/runs?class=ok')).items.length > 1)
@@ -90,7 +90,13 @@ test('a broker without stored users shows its address alone', async (t) => {
   assert.doesNotMatch(await textOf(page), /Add a device|Certificate/)
   const lamp = await connect(program.mqtt, '<i>lamp')
   t.after(() => lamp.end())
-  await showsAll(page, 'The broker works.', 'The device is online', '<i>lamp', `127.0.0.1:${program.mqtt}`)
+  await showsAll(
+    page,
+    'The broker is healthy.',
+    'The device is online',
+    '<i>lamp',
+    `127.0.0.1:${program.mqtt}`,
+  )
 })
 
 test('a home', async (t) => {
@@ -135,7 +141,7 @@ test('a home', async (t) => {
 
   await t.test('a refusal needs attention from its third attempt, on every view', async () => {
     for (let attempt = 0; attempt < 3; attempt++) await assert.rejects(withWill())
-    await showsAll(page, 'greenhouse and 1 more need attention.', 'The broker works.')
+    await showsAll(page, 'greenhouse and 1 more need attention.', 'The broker is healthy.')
     await showsAll(page, 'garage-door cannot connect since', 'The topic of its last will is not allowed.')
     await hasRows(page, 2)
     await looksRight(page, 'now-home')
@@ -162,7 +168,7 @@ test('a home', async (t) => {
   await t.test('Allow lets the device in, and an alert is silenced', async () => {
     await click(page, 'button', 'Allow…')
     await click(page, 'dialog button', 'Allow')
-    await notified(page, 'It is allowed now.')
+    await notified(page, 'Access is now allowed.')
     await withWill()
     await hasRows(page, 1)
     await until('the alert fires', async () => (await ask('/monitor/problems')).items[0].alerts)
@@ -228,7 +234,7 @@ test('a fleet', async (t) => {
 
   await t.test('which turns red when a probe misses them', async () => {
     for (let i = 0; i < 20; i++) meters.at(-1)?.publish(`meters/meter-${i}/online`, 'offline', true)
-    await showsAll(page, ' and 19 more need attention.', '20 meters are offline since', 'Noticed by meters.')
+    await showsAll(page, ' and 19 more need attention.', '20 meters are offline since', 'Detected by meters.')
     await showsAll(page, '50 of 70 devices are online', '20 are not online', 'Connection lost')
     assert.equal((await page.$$('.absent tr')).length, 5)
     await hasRows(page, 1, 20)

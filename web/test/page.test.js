@@ -115,11 +115,11 @@ const link = async () => /** @type {string} */ ((await program.ctl('open')).matc
 test('the page', async (t) => {
   await t.test('without a login it says whether the service is well, and refuses a wrong token', async () => {
     await page.goto(`http://127.0.0.1:${program.http}/`)
-    await shows('Myelin works.', 'Log in')
+    await shows('Myelin is healthy.', 'Log in')
     const expectedErrors = faults.length
     await page.type('#token', 'wrong')
     await page.keyboard.press('Enter')
-    await shows('There is no such token.')
+    await shows('Unknown token.')
     faults.splice(expectedErrors) // the browser reports the answer 401
   })
 
@@ -193,7 +193,7 @@ test('the page', async (t) => {
     await open('now')
     const problem = '.problem:has(a[href$=door])'
     door.close()
-    await shows('The probe door needs attention.', 'door fails')
+    await shows('The probe door needs attention.', 'door is failing')
     await page.waitForSelector(`${problem}.critical`)
     await until('the alert fires', async () =>
       (await ask('/monitor/alerts')).items.some(
@@ -255,7 +255,7 @@ test('the page', async (t) => {
     await other.waitForSelector('main.devices tbody tr')
     await page.bringToFront() // a browser does not draw a tab behind another one
     await open('device', `id=${hostile.at(-1)}`)
-    await shows('The name is too long for the page.')
+    await shows('The name is too long for the web UI.')
     await other.bringToFront()
     await other.evaluate(() => void (location.hash = '#/topics'))
     await other.waitForSelector('main.topics .tree li')
@@ -307,7 +307,7 @@ test('the page', async (t) => {
     await open('devices')
     await page.type('input[type=search]', 'unknown')
     await page.waitForFunction(() => location.hash.includes('match=unknown'))
-    await shows('No device matches.')
+    await shows('No devices match.')
     await press('Show all')
     await shows('heater')
     assert.equal(await page.$eval('input[type=search]', (input) => input.value), '')
@@ -316,13 +316,13 @@ test('the page', async (t) => {
   await t.test('it says why a client gets nothing, and a topic stays as it was typed', async (t) => {
     const [id, topic] = [' late', '<img src=x>/a  b ']
     await open('devices', 'match=late')
-    await shows('No device matches.')
+    await shows('No devices match.')
     assert.equal(await page.$eval('input[name=id]', (input) => input.value), 'late')
     await page.locator('input[name=id]').fill(id)
     await page.type('input[name=topic]', topic)
     await press('Check')
     await page.waitForSelector('main.device .answer.no .cause')
-    await shows('without a session')
+    await shows('Offline, no session')
 
     const late = await connect(program.mqtt, id)
     t.after(() => late.end())
@@ -365,7 +365,7 @@ test('the page', async (t) => {
   })
 
   await t.test('a session is ended', async () => {
-    await more(page, 'End its session…')
+    await more(page, 'End session…')
     await press('End session', 'dialog ')
     await page.waitForSelector('main.devices')
     await until('it is gone', async () => (await ask('/clients?match=recorder')).items.length === 0)
@@ -408,7 +408,7 @@ test('the page', async (t) => {
       await openView(reader, 'devices', 'match=nobody')
       assert.equal(await reader.$('.why'), null)
       await openView(reader, 'device', 'id=heater&topic=a')
-      await showsAll(reader, 'Only an administrator')
+      await showsAll(reader, 'Only administrators')
       assert.equal(await reader.$('.why'), null)
       assert.deepEqual(wrong, [])
       await context.close()
@@ -420,7 +420,7 @@ test('the page', async (t) => {
     await open('probes')
     await page.reload()
     await page.waitForSelector('main.probes tbody a')
-    assert.equal(await tab(), 'Skip to the view')
+    assert.equal(await tab(), 'Skip to content')
     await page.keyboard.press('Enter')
     assert.equal(await page.evaluate(() => document.activeElement?.id), 'main')
     let focused

@@ -57,7 +57,7 @@ async function owner(t, width) {
   const configuration = () => readFile(join(program.folder, 'myelin.yaml'), 'utf8')
   const original = await configuration()
   const she = await Person.arrive(t, browser, program, 'owner', width)
-  await she.sees('Your broker is ready.', 'No device is connected.')
+  await she.sees('Your broker is ready.', 'No devices are connected.')
   await she.pauses('1-empty')
 
   await she.clicks('Add a device', 'ESPHome')
@@ -84,7 +84,7 @@ async function owner(t, width) {
   await she.sees('Online for')
   await she.pauses('2-added')
 
-  await she.clicks('Open the page of greenhouse')
+  await she.clicks('Open the page for greenhouse')
   await she.sees('Latest values', 'Temperature 18')
   await until('the chart has a line', () =>
     she.page.$eval('m-lines[aria-label^=Temperature] canvas', (it) =>
@@ -103,7 +103,7 @@ async function owner(t, width) {
   await she.goes('Devices')
   await she.clicks('greenhouse')
   await she.sees('Notify phone')
-  await she.chooses('Time until the alert', 'at once')
+  await she.chooses('Alert delay', 'immediately')
 
   await she.goes('Messages', 'Forwards')
   await she.clicks('Add a bridge or sink', 'InfluxDB')
@@ -121,10 +121,10 @@ async function owner(t, width) {
   await she.pauses('4-sink')
   await she.clicks('Save')
   await influx.gets(/bucket=sensors.* Token s3cr3t mqtt,device=greenhouse.* value=18/)
-  await she.sees('graphs', 'passed on')
+  await she.sees('graphs', 'forwarded')
 
   await she.goes('Now')
-  await she.sees('The device is online.', 'The broker works.', 'Forwards Up to date', 'passing')
+  await she.sees('The device is online.', 'The broker is healthy.', 'Forwards Up to date', 'passing')
   assert.doesNotMatch(await textOf(she.page), /\d of \d passing/) // the probe of the sink may not have run yet
   await she.pauses('5-well')
   clearInterval(timer)
@@ -155,7 +155,7 @@ async function engineer(t) {
     await he.sees(`of ${fleet.toLocaleString('en')} devices are online`)
     await he.pauses('1-now')
     await he.clicks('Show devices')
-    await he.sees('Only those that went offline', `All ${lost}`)
+    await he.sees('Only devices that went offline', `All ${lost}`)
     await he.pauses('2-list')
     await click(he.page, '.listing th > a')
     await he.sees('Offline for', 'site=north', 'Went offline: connection lost')
@@ -224,10 +224,10 @@ notify:
   for (const width of widths) {
     const she = await Person.arrive(t, browser, program, 'operator', width)
     await she.sees(
-      '2 of 3 probes fail.',
-      'backup fails',
+      '2 of 3 probes are failing.',
+      'backup is failing',
       'pump-3 is offline',
-      'Noticed by pumps. Notified: on-call',
+      'Detected by pumps. Notified: on-call',
     )
     assert.doesNotMatch(await textOf(she.page), /Messages|Settings|Locations|Add a device/)
     assert.deepEqual(await accessibility(she.page), [])
@@ -266,7 +266,7 @@ notify:
     if (width === widths.at(-1)) {
       await plant.stop() // a probe that cannot listen has a row of its own
       await she.goes('Now')
-      await she.sees('3 of 3 probes fail.', 'broker fails', 'pumps fails')
+      await she.sees('3 of 3 probes are failing.', 'broker is failing', 'pumps is failing')
     }
     await she.page.close()
   }

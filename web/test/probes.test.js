@@ -16,9 +16,12 @@ test('the probes of a broker', async (t) => {
     await openView(page, 'probes')
     await showsAll(page, `Port ${program.mqtt} on 127.0.0.1`)
     assert.doesNotMatch(await textOf(page), /round trip by|device pump/)
-    await showsAll(page, 'Watches and rules on devices')
+    await showsAll(page, 'Device watches and rules')
     await click(page, 'tbody a')
-    await showsAll(page, `Alerts and commands call it round trip by tcp://127.0.0.1:${program.mqtt}`)
+    await showsAll(
+      page,
+      `In alerts and commands, this probe is named round trip by tcp://127.0.0.1:${program.mqtt}`,
+    )
   })
 
   await t.test('show their late devices, which can be forgotten', async (t) => {

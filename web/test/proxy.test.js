@@ -50,7 +50,7 @@ test('behind basic authentication', async (t) => {
     const { send } = await import(new URL('js/api.js', document.baseURI).href)
     return send('POST', '/publish', { topic: 'a' }).catch((/** @type {any} */ it) => it.detail)
   })
-  assert.equal(failure, 'A proxy has answered in place of Myelin.')
+  assert.equal(failure, 'A proxy responded instead of Myelin.')
   expired = false
   await page.waitForFunction(() => !document.querySelector('.lost'))
 
@@ -58,7 +58,7 @@ test('behind basic authentication', async (t) => {
   await click(page, 'button', 'Log out')
   await page.locator('[name=token]').fill('wrong')
   await click(page, 'button', 'Log in')
-  await showsAll(page, 'There is no such token')
+  await showsAll(page, 'Unknown token')
   assert.equal(questions, 1, 'how often the proxy has asked')
 
   for (const path of ['/metrics', '/api/v1/clients'])

@@ -5,7 +5,7 @@ import { asker, click, looksRight, openView, showsAll, textOf, visit } from './b
 import { connect } from './mqtt.js'
 import { Program, until } from './program.js'
 
-const jargon = /assertion|percentile|95 of 100|probe/i
+const jargon = /assertion|percentile|p95|probe/i
 
 test('rules on values', async (t) => {
   const program = await Program.init('tcp')
@@ -34,7 +34,7 @@ test('rules on values', async (t) => {
     await openView(page, 'device', 'name=freezer')
     await click(page, 'label', 'it is offline')
     await click(page, 'dialog button', 'Cancel')
-    await showsAll(page, 'at once')
+    await showsAll(page, 'immediately')
     assert.equal(await page.$eval('.alert select', (it) => it.value), '900')
     await openView(page, 'now')
     await page.evaluate(() => void (location.hash = '#/probe?probe=device freezer'))
@@ -148,13 +148,19 @@ test('rules on values', async (t) => {
     await openView(page, 'now')
     const leak = () =>
       list.forEach((it) => gateway.publish(`zigbee2mqtt/${it.friendly_name}`, '{"water_leak":true}'))
-    await sendUntil(leak, 'and 1 more report a leak.', 'cellar Leak detected', '<b>bath Leak detected', 'Silence alert…')
+    await sendUntil(
+      leak,
+      'and 1 more report a leak.',
+      'cellar Leak detected',
+      '<b>bath Leak detected',
+      'Silence alert…',
+    )
     await looksRight(page, 'rule-now-leaks')
     await click(page, 'a', 'Show all')
     await showsAll(page, 'Forget…')
     await looksRight(page, 'rule-page')
     await click(page, 'a', 'cellar')
-    await showsAll(page, 'For all devices of the home')
+    await showsAll(page, 'For all devices in the home')
     await looksRight(page, 'rule-detector')
     await click(page, 'button', 'Forget…')
     await click(page, 'dialog button', 'Forget')
@@ -193,7 +199,7 @@ test('Now names the detectors whose death is not seen, and offers to watch new o
   await openView(page, 'now')
   await click(page, 'button', 'Alert me for all detectors')
   await click(page, 'dialog button', 'Cancel')
-  await showsAll(page, 'You get no alert if these detectors stop working: <b>shed, attic.')
+  await showsAll(page, 'You will not be alerted if these detectors stop working: <b>shed, attic.')
 
   gateway.publish('zigbee2mqtt/hall/availability', '{"state":"online"}', true)
   pair('attic', '<b>shed', 'hall')
@@ -207,7 +213,7 @@ test('Now names the detectors whose death is not seen, and offers to watch new o
   await openView(page, 'device', 'name=hall')
   await page.waitForSelector('#alert:checked')
   assert.equal(await page.$eval('.alert select', (it) => it.value), '3600')
-  assert.doesNotMatch(await page.$eval('.alert select', (it) => it.textContent ?? ''), /at once/)
+  assert.doesNotMatch(await page.$eval('.alert select', (it) => it.textContent ?? ''), /immediately/)
 })
 
 test('the dialog proposes the state that needs attention, and keeps an earlier choice', async (t) => {

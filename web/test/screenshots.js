@@ -54,7 +54,7 @@ try {
   await mkdir(images, { recursive: true })
   const page = await browser.newPage()
   await page.goto((await program.ctl('open')).match(/http\S+/)?.[0] ?? '')
-  await showsAll(page, `${broken} fails`, 'climate-bath')
+  await showsAll(page, `${broken} is failing`, 'climate-bath')
   await page.setViewport({ width: 1280, height: 860 })
   await openView(page, 'probe', `probe=${encodeURIComponent(broken)}`)
   await new Promise((resolve) => setTimeout(resolve, 5000)) // some points for each chart

@@ -66,7 +66,7 @@ test('the settings of a new broker, whose certificate is only accepted', async (
   await t.test('it shows what differs from the generated configuration, and all on request', async () => {
     await openView(page, 'settings')
     await showsAll(page, `listeners tls://127.0.0.1:${program.mqtt}`, file)
-    await showsAll(page, 'Its certificate is valid until', 'On the disk before they are acknowledged')
+    await showsAll(page, 'Certificate valid until', 'Written to disk before they are acknowledged')
     assert.doesNotMatch(await textOf(page), /log\.level|acme\.cache|identity\.enabled|history\.topics/)
     await looksRight(page, 'settings')
     await click(page, 'label', 'All')
@@ -153,7 +153,7 @@ test('the settings behind a proxy', async (t) => {
 
   await t.test('the QR code scans in the dark, and its link logs in once', async () => {
     await click(page, 'button', 'Show a link')
-    await showsAll(page, `${url}/#code=`, 'logs out both', 'has no certificate')
+    await showsAll(page, `${url}/#code=`, 'logs out both', 'does not use TLS')
     const link = await page.$eval('.offer .link', (it) => String(it.textContent))
     await looksRight(page, 'another-browser')
     await page.emulateMediaFeatures([{ name: 'prefers-color-scheme', value: 'dark' }])
@@ -182,7 +182,7 @@ test('the settings behind a proxy', async (t) => {
     await page.bringToFront()
     for (const name of ['access', 'tokens', 'audit']) {
       await openView(page, name)
-      await showsAll(page, 'This broker stores no users')
+      await showsAll(page, 'This broker does not store users')
       assert.equal(await page.$('main pre'), null)
       await looksRight(page, `${name}-empty`)
     }

@@ -17,7 +17,7 @@ test('the view Topics', async (t) => {
 
   await t.test('finds topics by words and by filters', async () => {
     await openView(page, 'topics', 'filter=%2B/cellar/%23')
-    await showsAll(page, 'home/cellar/lamp', 'average of the last')
+    await showsAll(page, 'home/cellar/lamp', 'averaged over the last')
     await page.locator('input[type=search]').fill('lamp kitchen')
     await showsAll(page, 'home/Kitchen/lamp/name')
     await page.waitForFunction(() => !document.body.innerText.includes('cellar'))
@@ -25,7 +25,7 @@ test('the view Topics', async (t) => {
 
   await t.test('shows the last messages with their differences and properties', async () => {
     await click(page, '.row .label', 'home/Kitchen/lamp')
-    await showsAll(page, 'Last messages')
+    await showsAll(page, 'Recent messages')
     await publish(
       'home/Kitchen/lamp',
       '{"state":"<b>ON","level":3,"color":{"x":1}}',
@@ -56,7 +56,7 @@ test('the view Topics', async (t) => {
     await click(page, 'dialog button', 'Delete')
     await page.waitForSelector('dialog', { hidden: true })
     assert.deepEqual((await retained()).sort(), ['home/Kitchen/lamp/name', 'home/cellar/lamp'])
-    await click(page, 'button', 'Delete with all below…')
+    await click(page, 'button', 'Delete with subtopics…')
     await click(page, 'dialog button', 'Delete')
     await page.waitForSelector('dialog', { hidden: true })
     assert.deepEqual(await retained(), ['home/cellar/lamp'])

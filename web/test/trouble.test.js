@@ -34,7 +34,7 @@ test('a broker without a monitor', async (t) => {
     await openView(page, 'devices')
     await showsAll(page, 'No device has connected yet.', `tcp://127.0.0.1:${port}`)
     await openView(page, 'device', 'id=plug')
-    await showsAll(page, 'Offline, and without a session', 'Refused: ')
+    await showsAll(page, 'Offline, no session', 'Refused: ')
     await looksRight(page, 'refused')
   })
 

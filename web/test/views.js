@@ -14,7 +14,7 @@ const expected = {
   access: {
     params: 'topic=secret/key&client=heater',
     path: '/access/explain?action=publish&topic=secret/key&client=heater',
-    shows: (it) => ['No.', `Decided by ${it.rule}`, '2 rules', 'any user name is accepted'],
+    shows: (it) => ['No.', `Decided by ${it.rule}`, '2 rules', 'any username is accepted'],
   },
   alerts: {
     path: '/monitor/objectives',
@@ -37,13 +37,13 @@ const expected = {
   device: {
     params: 'id=recorder',
     path: '/clients/recorder',
-    shows: (it) => [it.client_id, 'sensors/#', 'What it uses'],
+    shows: (it) => [it.client_id, 'sensors/#', 'Resource usage'],
   },
   devices: {
     path: '/devices',
     shows: (it) => ['heater', 'kitchen', 'recorder', `All ${it.counts.all}`, 'ada operator'],
   },
-  'add-forward': { path: '/stored-forwards', shows: () => ['Send to', 'Which messages'] },
+  'add-forward': { path: '/stored-forwards', shows: () => ['Send to', 'Messages to forward'] },
   forwards: { path: '/forwards', shows: () => ['No bridges or sinks'] },
   locations: { path: '/monitor/agents', shows: ({ items }) => [items[0].location, 'sensors'] },
   probes: { path: '/monitor/probes', shows: ({ items }) => items.map((/** @type {any} */ it) => it.probe) },
@@ -80,7 +80,7 @@ export const views = readdirSync(folder)
 export const earlierAddresses = (run) => [
   ['now', 'now', 'devices are online'],
   ['alerts', 'alerts', 'it works'],
-  ['devices?probe=sensors', 'devices', 'Only those of the probe sensors'],
+  ['devices?probe=sensors', 'devices', 'Only devices found by probe sensors'],
   ['locations', 'locations', 'cellar'],
   ['clients?match=recorder&state=connected', 'devices', 'Online 1 '],
   ['topics?topic=sensors/heater/state', 'topics', 'temperature'],
@@ -92,14 +92,14 @@ export const earlierAddresses = (run) => [
   ['probe?probe=door', 'probe', 'What happened'],
   [`run?key=${run}`, 'run', 'Phases and packets'],
   ['test?target=mqtt://127.0.0.1', 'test', 'What to test'],
-  ['add-probe', 'add-probe', 'You can save it after a test.'],
+  ['add-probe', 'add-probe', 'Run a test before saving.'],
   ['receivers', 'receivers', 'Add a receiver'],
-  ['compare', 'compare', 'File with the results'],
+  ['compare', 'compare', 'Results file'],
   ['client?id=recorder', 'device', 'sensors/#'],
   ['add', 'add', 'identity.enabled'],
   ['users?match=ada', 'devices', 'ada operator'],
   ['user?name=ada', 'device', 'Roles operator'],
-  ['roles', 'access', 'Roles This broker stores no users'],
+  ['roles', 'access', 'Roles This broker does not store users'],
   ['tokens', 'tokens', 'identity.enabled'],
   ['audit', 'audit', 'identity.enabled'],
 ]

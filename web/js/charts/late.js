@@ -36,7 +36,7 @@ class Late extends Chart {
     for (const [at, text] of scale(width)) pen.fillText(text, x(at), floor + 8)
     pen.fillStyle = color('ink')
     pen.textAlign = 'end'
-    pen.fillText(`${(data.all - data.late).toLocaleString('en')} in time`, limit - 8, 4)
+    pen.fillText(`${(data.all - data.late).toLocaleString('en')} on time`, limit - 8, 4)
     pen.textAlign = 'start'
     pen.fillText(`${data.late.toLocaleString('en')} overdue`, limit + 8, 4)
 
@@ -114,7 +114,7 @@ const scale = (width) =>
         [-6, '1/64'],
         [-4, '1/16'],
         [-2, '1/4'],
-        [0, 'as long as it may'],
+        [0, 'at the limit'],
         [2, '4 times'],
         [4, '16 times'],
       ]

@@ -11,19 +11,16 @@ export const unavailable = (page) =>
         'div.empty',
         h(
           'p',
-          'This broker stores no users, so the page cannot add devices, roles or tokens, and has no audit trail.',
+          'This broker does not store users, so you cannot add devices, roles or tokens here, and there is no audit trail.',
         ),
         h(
           'p',
           'To store them, restart it with the setting ',
           h('code', 'identity.enabled'),
-          '. From then on, whatever no rule allows is denied, so read docs/tasks/users.md first.',
+          '. Anything that no rule allows will then be denied, so read docs/tasks/users.md first.',
         ),
       )
-    : h(
-        'p.empty',
-        'Users and access rules are shown to administrators only. Log in with a token of the role admin.',
-      )
+    : h('p.empty', 'Only administrators can view users and the ACL. Log in with an admin token.')
 
 /**
  * Sends a request, and shows the message `done` on success. Returns whether it succeeded, so that a dialog can close.

@@ -47,7 +47,7 @@ export async function askForReceiver(here, page) {
     content: () =>
       h(
         'p',
-        'There is no receiver yet, such as your phone or an e-mail address. Without one, only this page shows the alert.',
+        'You have no receivers yet. Until you add one, such as your phone or an email address, alerts appear only in the web UI.',
       ),
     run: () => (location.hash = page.link('receivers')),
   })
@@ -115,7 +115,7 @@ export function unwatchedDetectors(detectors, page) {
     { key: 'unwatched' },
     h(
       'p',
-      `You get no alert if ${isOne ? 'this detector stops' : 'these detectors stop'} working: `,
+      `You will not be alerted if ${isOne ? 'this detector stops' : 'these detectors stop'} working: `,
       detectors
         .toSorted(byName)
         .slice(0, namedDetectors)

@@ -27,7 +27,7 @@ const inOrder = (all) =>
 const topicUse = ({ action, topic, will }) => [
   h('code.name', name(topic)),
   ' ',
-  h('small.soft', will ? 'as its last will' : action === 'publish' ? 'to send' : 'to read'),
+  h('small.soft', will ? 'as its last will' : action === 'publish' ? 'to publish' : 'to subscribe'),
 ]
 
 /** Matches a discovery topic, or the filter that the server suggests for one. */
@@ -42,14 +42,14 @@ const choicesOf = (all) => [
 
 /** @param {Topic[]} choice */
 const titleOf = (choice) =>
-  choice.length > 1 ? `${choice.length} discovery topics of Home Assistant` : topicUse(choice[0])
+  choice.length > 1 ? `${choice.length} Home Assistant discovery topics` : topicUse(choice[0])
 
 /** @param {Topic[]} choice */
 const detailsOf = (choice) =>
   choice.length > 1 &&
   h(
     'details',
-    h('summary', 'Show the topics'),
+    h('summary', 'Show topics'),
     choice.map((it) => h('p', topicUse(it))),
   )
 
@@ -103,10 +103,10 @@ export async function allowDenied(page, id) {
   const device = await page.act('GET', address('/devices/{device}', { device: id }))
   if (!device) return
   const { user, stored, denied } = device
-  if (!user || !stored) return page.say('It has no stored user. Its rules are in the file of access rules.')
+  if (!user || !stored) return page.say('This device has no stored user. Its rules are in the ACL file.')
   const exact = inOrder(denied?.topics?.filter(withoutRule) ?? [])
   if (!exact.length)
-    return page.say('No topic waits to be allowed. The page of the device says what was denied.')
+    return page.say('There are no topics to allow. See the device’s page for what was denied.')
   const wide = denied?.suggestions?.map(({ action, filter }) => ({ action, topic: filter })) ?? []
   const choices = choicesOf(exact)
   let how = wide.length ? 'wide' : 'exact'
@@ -144,15 +144,15 @@ export async function allowDenied(page, id) {
       h(
         'p',
         exact.some((it) => it.will)
-          ? 'It was refused, because the topic of its last will is not allowed.'
-          : `It tried ${plural(exact.length, 'topic')} that it may not use.`,
+          ? 'The device was refused because its last will topic is not allowed.'
+          : `The device was denied access to ${plural(exact.length, 'topic')}.`,
       ),
       wide.length > 0 &&
         h(
           'div.pick',
-          pick('wide', 'All topics that begin like this', redraw),
+          pick('wide', 'All topics with this prefix', redraw),
           choicesOf(wide).map((it) => [h('p', titleOf(it)), detailsOf(it)]),
-          h('p.soft', 'Suggested. No other device sends there.'),
+          h('p.soft', 'Suggested. No other device publishes there.'),
         ),
       h(
         'div.pick',
@@ -164,9 +164,9 @@ export async function allowDenied(page, id) {
       ),
       h(
         'p.soft',
-        `The new rule is only for ${user === device.name ? '' : 'the clients of '}${name(user, 60)}.`,
+        `The new rule applies only to ${user === device.name ? '' : 'the clients of '}${name(user, 60)}.`,
         exact.some((it) => it.action === 'subscribe') &&
-          ' It must subscribe again. Most do when they reconnect.',
+          ' The device must subscribe again, which most do when they reconnect.',
       ),
     ],
     async run(form) {
@@ -181,7 +181,7 @@ export async function allowDenied(page, id) {
         })
         if (!saved) return false
       }
-      page.say(chosen.length ? 'It is allowed now.' : 'No topic was chosen, so nothing has changed.')
+      page.say(chosen.length ? 'Access is now allowed.' : 'No topics were selected, so nothing changed.')
       return true
     },
   })

@@ -50,14 +50,19 @@ export function arrival(user, answers, page) {
             ? ended(own, page)
             : seen?.at
               ? visited(seen.at, seen, page)
-              : h('p', mark('silent'), h('b', 'Not connected yet.'), ' This changes as soon as it connects.'),
+              : h(
+                  'p',
+                  mark('silent'),
+                  h('b', 'Not connected yet.'),
+                  ' This updates as soon as the device connects.',
+                ),
           other && (!own || Date.parse(other.at) > Date.parse(own.at)) && stranger(other, page),
           !own &&
             !since &&
             listeners &&
             h(
               'p.soft',
-              'If nothing happens, check the address and the port in the device. ',
+              'If nothing happens, check the address and port on the device. ',
               openListeners(listeners),
             ),
         ],
@@ -81,14 +86,14 @@ const visited = (at, it, page) =>
   h(
     'p',
     mark('ok'),
-    h('b', 'It connected'),
+    h('b', 'Connected'),
     ' ',
     ago(at, page.now),
     ' as ',
     h('b.name', name(it.client_id ?? '')),
     ' from ',
     h('code.name', name(it.address ?? '')),
-    ', and has disconnected.',
+    ', then disconnected.',
   )
 
 /** @param {End} it @param {Page} page */
@@ -96,7 +101,7 @@ const ended = (it, page) =>
   h(
     'p',
     mark('warning'),
-    h('b', it.refused ? 'It was refused' : 'Its connection ended'),
+    h('b', it.refused ? 'Connection refused' : 'Connection closed'),
     ' ',
     attempt(it, page),
   )
@@ -113,7 +118,7 @@ const stranger = (it, page) =>
     mark('warning'),
     h('b', 'Is this the device?'),
     ' A client ',
-    it.user && ['with the user name ', h('b.name', name(it.user, 60)), ' '],
+    it.user && ['with username ', h('b.name', name(it.user, 60)), ' '],
     'was refused ',
     attempt(it, page),
   )

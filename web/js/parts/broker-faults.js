@@ -31,12 +31,12 @@ export const faultQueries = {
   nodes: later(get('/cluster')), // a silent node delays the answer
 }
 
-const unrecorded = 'The history records nothing new, so values and activity may be out of date.'
+const unrecorded = 'The history is not being recorded, so values and activity may be out of date.'
 
 /** What an overloaded broker does. @type {Record<string, string>} */
 const overloads = {
   busy: 'New clients are refused.',
-  shedding: 'New clients are refused, and messages with QoS 0 are dropped.',
+  shedding: 'New clients are refused, and QoS 0 messages are dropped.',
 }
 
 /**
@@ -52,14 +52,14 @@ export function brokerFaults({ state, stats, listeners, nodes }, now) {
     all.push({
       title: 'The store has failed',
       critical: true,
-      advice: 'The log says why. Remove the cause, and restart the broker.',
+      advice: 'Check the log, fix the cause and restart the broker.',
       effect: unrecorded,
     })
   if (state?.store === 'full')
     all.push({
       title: 'The disk is full',
       critical: true,
-      advice: 'Messages that must be stored are refused. Free some space.',
+      advice: 'Messages that must be stored are refused. Free up disk space.',
       effect: unrecorded,
     })
   const overload = overloads[stats?.load ?? '']
@@ -68,7 +68,7 @@ export function brokerFaults({ state, stats, listeners, nodes }, now) {
       title: 'The broker is overloaded',
       critical: true,
       causes: stats?.load_reason ? [asSentence(stats.load_reason)] : [],
-      advice: `${overload} Reduce the load, or give the broker more of what it lacks.`,
+      advice: `${overload} Reduce the load or give the broker more resources.`,
       effect: overload,
     })
   all.push(...nodeFaults(nodes?.items ?? []))
@@ -76,7 +76,7 @@ export function brokerFaults({ state, stats, listeners, nodes }, now) {
     all.push({
       title: 'No listener is open',
       critical: true,
-      advice: 'No client can connect. The log says why.',
+      advice: 'Clients cannot connect. Check the log for the cause.',
     })
   all.push(...sickNodeFaults(nodes?.items ?? []))
   if (listeners?.reach?.problem)
@@ -97,7 +97,7 @@ export function brokerFaults({ state, stats, listeners, nodes }, now) {
         time(state.reload_failed, now),
         ' failed, so the configuration from ',
         time(state.configuration_since, now),
-        ' is still in effect. Correct the error, and reload again. ',
+        ' is still in effect. Fix the error and reload again. ',
         listeners && openListeners(listeners),
       ],
     })
@@ -114,7 +114,7 @@ export const isSick = (it) => !isDown(it) && Boolean(it.problem)
 export const hasLeader = (all) => all.some((it) => it.role === 'leader' && it.state !== 'unreachable')
 
 export const withoutLeader =
-  'This node reaches no leader. It acknowledges no message until a majority of the nodes is back.'
+  'This node cannot reach a leader. It will not acknowledge messages until a majority of the nodes is back.'
 
 /** @param {Member[]} all @returns {Fault[]} */
 function nodeFaults(all) {
@@ -128,13 +128,13 @@ function nodeFaults(all) {
     {
       title:
         down.length === 1
-          ? `The node ${name(down[0].name, 60)} is ${down[0].state}`
+          ? `Node ${name(down[0].name, 60)} is ${down[0].state}`
           : `${count(down.length)} of ${count(all.length)} nodes are not ready`,
       critical,
       causes: down.flatMap((it) =>
         it.problem ? (down.length > 1 ? `${it.name}: ` : '') + asSentence(it.problem) : [],
       ),
-      advice: [effect, ' ', h('a', { href: '#/cluster' }, 'Show the cluster')],
+      advice: [effect, ' ', h('a', { href: '#/cluster' }, 'Show cluster')],
       effect,
     },
   ]
@@ -143,10 +143,10 @@ function nodeFaults(all) {
 /** @param {Member[]} all @returns {Fault[]} */
 const sickNodeFaults = (all) =>
   all.filter(isSick).map((it) => ({
-    title: `The node ${name(it.name, 60)} has a problem`,
+    title: `Node ${name(it.name, 60)} has a problem`,
     critical: false,
     causes: [asSentence(it.problem ?? '')],
-    advice: h('a', { href: '#/cluster' }, 'Show the cluster'),
+    advice: h('a', { href: '#/cluster' }, 'Show cluster'),
   }))
 
 /**
@@ -179,15 +179,15 @@ export const forwardFaults = (all) =>
   all
     .filter((it) => it.problem || it.rejected > 0)
     .map((it) => ({
-      title: onlyRejects(it) ? `${name(it.name)} has set messages aside` : forwardTrouble(it),
+      title: onlyRejects(it) ? `${name(it.name)} has messages in its dead-letter queue` : forwardTrouble(it),
       probe: `forward ${it.name}`,
       critical: Boolean(it.problem && it.drops?.queue_full),
       causes: [it.problem ?? it.last_error ?? ''].filter(Boolean),
       advice: [
         onlyRejects(it)
-          ? `Messages that are set aside: ${count(it.rejected)}. `
-          : it.backlog > 0 && `Messages that wait: ${count(it.backlog)}. `,
-        h('a', { href: '#/forwards' }, 'Show the forwards'),
+          ? `Rejected messages: ${count(it.rejected)}. `
+          : it.backlog > 0 && `Messages waiting: ${count(it.backlog)}. `,
+        h('a', { href: '#/forwards' }, 'Show forwards'),
       ],
     }))
 

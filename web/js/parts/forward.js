@@ -16,7 +16,7 @@ export const forwardKinds = {
 
 /** @type {Record<string, string>} */
 const servers = {
-  bridge: 'the other broker',
+  bridge: 'the remote broker',
   leaf: 'its cluster',
   influxdb: 'InfluxDB',
   postgres: 'PostgreSQL',
@@ -27,5 +27,5 @@ const servers = {
 export function forwardTrouble(it) {
   if (it.state === 'up') return `${name(it.name)} has a problem`
   const server = it.state === 'waiting' && it.destination && servers[it.kind ?? '']
-  return `${name(it.name)} ${server ? `cannot reach ${server}` : 'cannot pass messages on'}`
+  return `${name(it.name)} ${server ? `cannot reach ${server}` : 'cannot forward messages'}`
 }

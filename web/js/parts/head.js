@@ -26,7 +26,7 @@ const header = (title, { path, lead, actions } = {}) =>
     path &&
       h(
         'nav.path',
-        { ariaLabel: 'Where this is' },
+        { ariaLabel: 'Breadcrumb' },
         path.map(([text, href]) => h('a', { href }, text)),
       ),
     title,

@@ -43,11 +43,11 @@ export const forgetButton = ({ device, state, probe, topic }, page) =>
     dialog({
       title: `Forget ${name(device, 60)}?`,
       action: 'Forget',
-      content: () => h('p', 'The probe no longer reports this device. It counts again if it returns.'),
+      content: () => h('p', 'The probe will stop reporting this device until it is seen again.'),
       run: () =>
         change(
           page,
-          'The device is forgotten.',
+          'Device forgotten.',
           'DELETE',
           address('/monitor/probes/{probe}/devices', { probe, device }),
         ),

@@ -19,9 +19,9 @@ export function keys(page) {
     content: (redraw) => [
       h(
         'p',
-        'The file stays in this browser, which does not give out its keys. But the server of this page could change the page to read your messages. ',
+        'The file stays in this browser, and its keys are never sent anywhere. However, the server could modify the web UI to read your messages. ',
         h('code', 'myelin sub --keys'),
-        ' does not depend on that.',
+        ' does not have this risk.',
       ),
       h(
         'ul.events',
@@ -34,7 +34,7 @@ export function keys(page) {
               'code.soft.name',
               name([...new Set(it.keys.map((key) => key.topics))].join(', ') || 'no keys', 100),
             ),
-            !it.own && h('small.soft', 'It cannot take new keys: see --x25519.'),
+            !it.own && h('small.soft', 'Cannot receive new keys: see --x25519.'),
             linkButton('Remove', async () => {
               await forget(it.name)
               redraw()
@@ -43,14 +43,14 @@ export function keys(page) {
           ),
         ),
       ),
-      field('File of a device', h('input', { type: 'file', name: 'file', required: true })),
+      field('Device key file', h('input', { type: 'file', name: 'file', required: true })),
       h('pre', 'myelin key grant FILTER page --create page.keys --x25519'),
       problem && h('p', { role: 'alert' }, problem),
     ],
     async run(form) {
       try {
         const added = await add(await /** @type {File} */ (form.get('file')).text())
-        page.say(`Added the keys of ${name(added.name, 60)}.`)
+        page.say(`Added the keys for ${name(added.name, 60)}.`)
         page.draw()
       } catch (error) {
         page.say((problem = /** @type {Error} */ (error).message))
@@ -77,23 +77,27 @@ export const encrypted = (sent) => isSealed(fromBase64((sent.payload_base64 ?? '
 export function clear(topic, sent, page, place = 'clear') {
   if (!encrypted(sent)) return { sent }
   if (!possible)
-    return { sent, note: 'It is encrypted. To decrypt it, open this page over HTTPS or on localhost.' }
+    return {
+      sent,
+      note: 'The payload is encrypted. To decrypt it, open the web UI over HTTPS or on localhost.',
+    }
   if (!devices().length)
     return {
       sent,
-      note: ['It is encrypted. ', linkButton('Add keys…', () => keys(page))],
+      note: ['The payload is encrypted. ', linkButton('Add keys…', () => keys(page))],
     }
   const payload = fromBase64(sent.payload_base64 ?? '')
-  if (payload.length < sent.size) return { sent, note: 'It is encrypted, and too long to be decrypted here.' }
+  if (payload.length < sent.size)
+    return { sent, note: 'The payload is encrypted and too large to decrypt here.' }
   const of = [topic, sent.payload_base64, ...devices().map((it) => `${it.name} ${it.grant}`)].join('\n')
   if (page.memory[place]?.of !== of) {
-    const clear = (page.memory[place] = { of, sent, note: 'It is encrypted.' })
+    const clear = (page.memory[place] = { of, sent, note: 'The payload is encrypted.' })
     void open(topic, payload)
       .then((it) => {
         clear.sent = { ...text(it.payload), size: it.payload.length }
         clear.note = `Decrypted in this browser with the keys of ${name(it.device.name, 60)}.`
       })
-      .catch((/** @type {Error} */ error) => (clear.note = `It is encrypted. ${error.message}`))
+      .catch((/** @type {Error} */ error) => (clear.note = `The payload is encrypted. ${error.message}`))
       .then(page.draw)
   }
   return page.memory[place]

@@ -49,17 +49,17 @@ export const forgetMatch = (probe, device, page) =>
   page.may('operate') &&
   linkButton('Forget…', () =>
     dialog({
-      title: `Forget the alert of ${name(device, 60)}?`,
+      title: `Forget the alert for ${name(device, 60)}?`,
       action: 'Forget',
       content: () =>
         h(
           'p',
-          'Use this for a device that keeps reporting a bad value after the cause is gone. The rule ignores this device until it reports a good value, and still alerts for all others.',
+          'Use this for a device that keeps reporting a bad value after the cause is gone. The rule ignores this device until it reports a good value. Other devices are not affected.',
         ),
       run: () =>
         change(
           page,
-          'The alert is forgotten.',
+          'Alert forgotten.',
           'DELETE',
           address('/monitor/probes/{probe}/devices', { probe, device }),
         ),

@@ -111,7 +111,7 @@ function probeTable(all, span, page) {
         'Probe',
         column([h('span.unseen', `Last ${span.words}`), times(span, page.now)], 'day'),
         column(span.label, 'number'),
-        h('th.number', { scope: 'col', title: '95 of 100 runs took no longer' }, 'p95'),
+        h('th.number', { scope: 'col', title: '95th percentile of run duration' }, 'p95'),
         column(certified ? 'Certificate' : h('span.unseen', 'Certificate'), 'number days'),
       ]),
       folds &&
@@ -236,7 +236,7 @@ const addProbe = (page) =>
 const empty = (page) =>
   h(
     'section.empty',
-    h('h2', 'Nothing checks this service yet'),
-    h('p', 'A probe connects like your clients do, sends a message, and tells you when it does not arrive.'),
+    h('h2', 'No probes yet'),
+    h('p', 'A probe connects as a client, publishes a message and alerts you if it does not arrive.'),
     page.may('operate') && h('p', addProbe(page), h('a', { href: page.link('test') }, 'Test an address now')),
   )

@@ -18,7 +18,7 @@ import { time } from './time.js'
 /** @typedef {{ title: Content, since?: string }} Line who has which problem, and since when */
 /** @typedef {Line & { further?: Line[], text?: Content, actions?: Content }} Words `text` explains the lines */
 
-const verbs = { failing: 'fails', stale: 'is not measured', alert: 'has an alert' }
+const verbs = { failing: 'is failing', stale: 'is not reporting', alert: 'has an alert' }
 
 const most = 5 // locations of a kind
 
@@ -79,7 +79,7 @@ function why({ state, cause, hint, locations, works_at: good = [] }) {
   if (state === 'stale')
     return [
       h('p.name', `No result from ${whereOf(locations)}.`),
-      h('p.soft', 'Does the monitor run there, and can it send its results?'),
+      h('p.soft', 'Check that the monitor is running there and can send its results.'),
     ]
   return [
     h(
@@ -102,7 +102,7 @@ export function told(it, page, end = '') {
   if (it.undelivered?.length)
     return [
       reached ? [reached, '. '] : '',
-      'Not delivered so far: ',
+      'Not yet delivered: ',
       h('span.name', name(it.undelivered.join(', '))),
       end,
     ]
@@ -112,7 +112,7 @@ export function told(it, page, end = '') {
 
 /** Runs the probe where it has the problem. @param {Problem} it @param {Page} page */
 async function run(it, page) {
-  page.say(`${probeTitle(it.probe)} runs at ${whereOf(it.locations)}…`)
+  page.say(`${probeTitle(it.probe)} is running at ${whereOf(it.locations)}…`)
   const all = await runNow(it.probe, it.locations)
   page.say(summary(it.probe, all))
 }
@@ -133,7 +133,7 @@ export function summary(probe, all) {
     probeTitle(probe),
     bad.length > 0 && ` still fails at ${whereOf(bad.map((it) => it.location))}: ${name(why, 300)}`,
     bad.length > 0 && good.length > 0 && '. It',
-    good.length > 0 && ` works now at ${whereOf(good.map((it) => it.location))}.`,
+    good.length > 0 && ` now passes at ${whereOf(good.map((it) => it.location))}.`,
   ]
     .filter(Boolean)
     .join('')

@@ -53,7 +53,7 @@ export function publish(page, topic) {
             spellcheck: false,
             placeholder: 'home/kitchen/light',
             pattern: '[^+#]+',
-            title: 'A topic name without + and #',
+            title: 'A topic name without + or #',
           }),
         ),
         field(
@@ -61,12 +61,12 @@ export function publish(page, topic) {
           h('textarea.mono', { name: 'payload', rows: 4, value: message.payload, spellcheck: false }),
         ),
         field('Quality of service', select(levels, { name: 'qos', value: String(message.qos) })),
-        checkbox(' Retain it for clients that subscribe later', { name: 'retain', checked: message.retain }),
+        checkbox(' Retain for future subscribers', { name: 'retain', checked: message.retain }),
       ),
       last().length > 0 &&
         h(
           'div.published',
-          h('p.soft', 'Published before:'),
+          h('p.soft', 'Previously published:'),
           last().map((it) =>
             button(
               name(`${it.topic} ${it.payload}`, 40),

@@ -11,7 +11,7 @@ import { save } from './download.js'
 export const secret = (text, page) =>
   h(
     'div.secret',
-    h('p.soft', 'Copy this now. Myelin does not show it again.'),
+    h('p.soft', 'Copy this now. It will not be shown again.'),
     h('pre', { tabIndex: 0 }, text),
     h('div.buttons', h('button', { type: 'button', click: copy(text, page) }, 'Copy')),
   )
@@ -102,9 +102,14 @@ function topics({ publish, subscribe, except }) {
     h(
       'div',
       h('dt', label),
-      h('dd.name', filters.map((filter) => name(filter, 1000)).join(', ') || 'no topic'),
+      h('dd.name', filters.map((filter) => name(filter, 1000)).join(', ') || 'no topics'),
     )
-  return h('dl.facts', row('May send', publish), row('May read', subscribe), except && row('Except', except))
+  return h(
+    'dl.facts',
+    row('May publish', publish),
+    row('May subscribe', subscribe),
+    except && row('Except', except),
+  )
 }
 
 /** @param {string} text @param {Page} page */
@@ -118,6 +123,6 @@ const copy = (text, page) => async (/** @type {Event} */ event) => {
     const shown = near?.querySelector('pre') ?? near?.querySelector('code')
     shown?.closest('details')?.setAttribute('open', '')
     if (shown) getSelection()?.selectAllChildren(shown)
-    page.say('This browser does not let the page copy. The text is selected, so that you can.')
+    page.say('This browser blocks clipboard access. Copy the selected text manually.')
   }
 }

@@ -34,16 +34,16 @@ export const silence = (page, about, others = [], caution) =>
     content: () => [
       h(
         'p',
-        'No notifications are sent. The problem stays on this page. If it still exists afterwards, a notification is sent then.',
+        'Notifications are muted, but the problem stays visible here. If it outlasts the silence, you will be notified.',
       ),
       caution && h('p.warn', caution),
       !about && [
         field('Probes', h('input', { name: 'probe', value: '*', required: true, maxLength: 200 })),
         field('Alerts', h('input', { name: 'alert', value: '*', required: true, maxLength: 200 })),
-        h('p.soft', '* stands for any part of a name.'),
+        h('p.soft', '* matches any part of a name.'),
       ],
       field('For', select(times, { name: 'for' })),
-      field('Reason', h('input', { name: 'why', placeholder: 'so that others know', maxLength: 200 })),
+      field('Reason', h('input', { name: 'why', placeholder: 'a note for others', maxLength: 200 })),
     ],
     async run(form) {
       /** @param {string} field */
@@ -65,5 +65,5 @@ export const silenceRule = (page, probe) =>
     page,
     { probe },
     [],
-    'This mutes the rule for every device that it covers. To ignore one detector that sticks, press Forget on its page instead.',
+    'This mutes the rule for every device that it covers. To ignore one stuck detector, click Forget on its page instead.',
   )

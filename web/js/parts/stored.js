@@ -24,12 +24,12 @@ export const notStored = (page) =>
   page.may('admin')
     ? h(
         'p.empty',
-        'Only a broker with a data directory and a monitor stores probes and receivers. ',
+        'Storing probes and receivers requires a broker with a data directory and a monitor. ',
         page.has('monitor')
-          ? 'This monitor takes them from its file.'
-          : ['Start the broker with ', h('code', '--monitor-self'), ' to give it a monitor.'],
+          ? 'This monitor reads them from its configuration file.'
+          : ['Start the broker with ', h('code', '--monitor-self'), ' to enable the monitor.'],
       )
-    : h('p.empty', 'Only administrators add probes and receivers. Log in with a token of the role admin.')
+    : h('p.empty', 'Only administrators can add probes and receivers. Log in with an admin token.')
 
 /** A text field. @param {string} key @param {string} label @param {Props} [props] */
 export const input = (key, label, props) =>
@@ -98,7 +98,7 @@ export function testedForm(page, { what, path, taken, edit, fields, body, passed
   }
   async function save() {
     page.remember({ trial: undefined }) // a double click acts once
-    const done = await change(page, `The ${what} is saved.`, 'POST', path, { ...trial.body, replace })
+    const done = await change(page, `Saved the ${what}.`, 'POST', path, { ...trial.body, replace })
     if (done) leave()
     else page.remember({ trial })
   }
@@ -125,7 +125,7 @@ export function testedForm(page, { what, path, taken, edit, fields, body, passed
           button(`${saving}${passed(trial.answer) ? '' : ' anyway'}`, save, { key: 'save', class: 'main' }),
         edit && button('Cancel', leave, { key: 'cancel' }),
         !trial?.answer &&
-          h('span.soft', { role: 'status' }, trial ? 'Testing…' : 'You can save it after a test.'),
+          h('span.soft', { role: 'status' }, trial ? 'Testing…' : 'Run a test before saving.'),
       ),
     ),
     trial?.answer && result(trial.answer),
@@ -158,7 +158,7 @@ function filled(content, edit, shown) {
   shown.add(props.name)
   const value = edit.values[props.name]
   if (edit.secrets?.includes(props.name)) {
-    const note = `The stored one is not shown. Enter it again${props.required ? '' : ', or it is removed'}.`
+    const note = `The stored value is hidden. Enter it again${props.required ? '' : ', or it will be removed'}.`
     return [content, h('small.soft', note)]
   }
   if (value === undefined) return content
@@ -199,6 +199,6 @@ export const removeProbe = (page, probe) =>
   removeButton(
     page,
     `the probe ${name(probe)}`,
-    'It stops, and its alerts end. Its history stays.',
+    'The probe stops and its alerts are cleared. Its history is kept.',
     address('/monitor/stored-probes/{probe}', { probe }),
   )

@@ -20,13 +20,13 @@ import { ago, exact, time } from './time.js'
  */
 export function whyThisClient(client, filters, page) {
   const [topic, publisher] = [page.at.get('topic'), page.at.get('publisher')]
-  if (!page.may('admin')) return topic && h('p.soft', 'Only an administrator can ask why it gets nothing.')
+  if (!page.may('admin')) return topic && h('p.soft', 'Only administrators can diagnose missing messages.')
   const { answer, at } = topic ? ask(page, address('/why', { client, topic, publisher })) : {}
   const topics = new Set(filters.map((filter) => filter.replace(/^\$share\/[^/]+\//, '')))
   return h(
     'section.why',
     { key: `why ${client}` },
-    form('Why does it get nothing?', onAsk(page, values), page, { topics: [...topics] }),
+    form('Why are messages not arriving?', onAsk(page, values), page, { topics: [...topics] }),
     at && verdict(answer, at, page),
   )
 }
@@ -41,8 +41,8 @@ export function whyAnyClient(page) {
   if (!page.may('admin')) return null
   const submit = onSubmit((form) => (location.hash = page.link('device', values(form))))
   const value = page.at.get('match') ?? ''
-  const client = addressField(page, 'id', 'Client ID', 'listed or not', { required: true, value })
-  return h('section.why', { key: 'why' }, form('Why does it get nothing?', submit, page, { client }))
+  const client = addressField(page, 'id', 'Client ID', 'any client ID', { required: true, value })
+  return h('section.why', { key: 'why' }, form('Why are messages not arriving?', submit, page, { client }))
 }
 
 /** Reads the form's values without trimming them, because a stray space may be the cause. @param {FormData} form */
@@ -66,16 +66,16 @@ const form = (title, submit, page, { client, topics = [] }) =>
       { id: 'topics' },
       topics.map((value) => h('option', { value })),
     ),
-    addressField(page, 'publisher', 'Sender', 'any'),
+    addressField(page, 'publisher', 'Publisher', 'any'),
     h('button.main', 'Check'),
   )
 
 /** @type {Record<string, string>} */
 const verdicts = {
-  yes: 'It gets these messages.',
-  some: 'It does not get all of these messages.',
-  no: 'It gets none of these messages.',
-  unknown: 'The broker cannot tell whether it gets all of these messages.',
+  yes: 'The client receives these messages.',
+  some: 'The client does not receive all of these messages.',
+  no: 'The client does not receive any of these messages.',
+  unknown: 'The broker cannot tell whether the client receives all of these messages.',
 }
 
 /** @param {Delivery | Problem} answer @param {Date} at @param {Page} page */
@@ -93,7 +93,7 @@ function verdict(answer, at, page) {
         others.map((it) => h('li.cause', cause(it, page))),
       ),
     ],
-    h('p.small.soft', 'Answered at ', exact(at), '.'),
+    h('p.small.soft', 'Checked at ', exact(at), '.'),
   )
 }
 
@@ -102,7 +102,7 @@ const cause = (it, page) => [
   h(
     'p',
     h('b', name(it.reason)),
-    it.count ? h('span.soft', `${count(it.count)} remembered`) : null,
+    it.count ? h('span.soft', `${count(it.count)} recorded`) : null,
     it.last && h('span.soft', ago(it.last, page.now), ', ', time(it.last, page.now)),
   ),
   h('p.text.name', withCode(it.text)),

@@ -34,17 +34,17 @@ export function storedRoles(roles, page) {
       button('Add a role…', () => edit(undefined, page, roles.items)),
     ),
     shown.length
-      ? table('stacked listed', ['Role', 'Rules, in their order', h('td')], shown, (it) => row(it, page))
+      ? table('stacked listed', ['Role', 'Rules, in order', h('td')], shown, (it) => row(it, page))
       : h(
           'p.soft',
           match
-            ? 'No stored role has such a name.'
-            : 'A role is a list of rules that devices share. Adding a device creates the role of its kind.',
+            ? 'No stored roles match.'
+            : 'A role is a list of rules that devices share. Adding a device creates the role for that kind of device.',
         ),
     roles.next &&
       h(
         'p.soft.after',
-        `Only the first ${count(most)} are searched. The command myelin ctl role list shows all.`,
+        `Only the first ${count(most)} are searched. Run myelin ctl role list to see them all.`,
       ),
   )
 }
@@ -58,7 +58,7 @@ const row = (it, page) =>
     { key: it.name },
     h(
       'a.name',
-      { href: page.link('devices', { role: it.name }), title: 'Show its devices' },
+      { href: page.link('devices', { role: it.name }), title: 'Show devices with this role' },
       h('b', name(it.name)),
     ),
     h('td.mono.name.lines', visible(rulesText(it.rules))),
@@ -71,7 +71,7 @@ const row = (it, page) =>
         () =>
           remove(page, {
             what: `the role ${name(it.name)}`,
-            effect: 'This works only if no user has it.',
+            effect: 'A role can only be removed if no user has it.',
             path: pathOf(it.name),
           }),
         { class: 'danger' },
@@ -82,7 +82,7 @@ const row = (it, page) =>
 /** @param {Role | undefined} it undefined: a new one @param {Page} page @param {Role[]} [others] must not be replaced */
 const edit = (it, page, others = []) =>
   dialog({
-    title: it ? `Rules of ${name(it.name)}` : 'Add a role',
+    title: it ? `Rules for ${name(it.name)}` : 'Add a role',
     action: 'Save',
     content: () => [
       !it && field('Name', h('input', { ...nameInput, name: 'role' })),
@@ -98,7 +98,7 @@ const edit = (it, page, others = []) =>
       ),
       h(
         'p.soft',
-        'Write YAML or JSON. The first rule that matches decides. %u is the user name, and %c the client identifier. Subscriptions that the rules no longer allow end at once.',
+        'Enter YAML or JSON. The first matching rule applies. %u is the username and %c is the client ID. Subscriptions that are no longer allowed are removed immediately.',
       ),
     ],
     async run(form) {
@@ -109,7 +109,7 @@ const edit = (it, page, others = []) =>
       }
       const done = await page.act('POST', pathOf(role), { rules: form.get('rules'), version: it?.version })
       if (done) {
-        const ended = done.ending ? [`${plural(done.ending, 'subscription')} ended.`] : []
+        const ended = done.ending ? [`${plural(done.ending, 'subscription')} removed.`] : []
         page.say(['Saved.', ...ended, ...(done.warnings ?? []).map(visible)].join(' '))
       }
       return done !== undefined

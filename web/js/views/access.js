@@ -42,7 +42,7 @@ const summary = (rules) =>
   rules.file
     ? [h('span', 'Rules from ', h('code.name', name(rules.file)))]
     : rules.stored
-      ? 'The roles of a device decide what it may do. What no rule allows is denied.'
+      ? 'A device’s roles determine its permissions. Anything not explicitly allowed is denied.'
       : state('warning', 'Without rules, every client may publish and subscribe to all topics.')
 
 /** @param {Rules} rules @param {Explanation | Problem | undefined} answer */
@@ -53,19 +53,19 @@ const fileRules = (rules, answer) =>
       ? [
           h(
             'p.soft',
-            'The first rule that matches decides. ',
-            rules.stored && 'The roles of the user follow these rules. ',
-            'What no rule allows is denied.',
+            'The first matching rule applies. ',
+            rules.stored && 'The user’s roles are checked after these rules. ',
+            'Anything not explicitly allowed is denied.',
           ),
           ruleTable(rules.items, answer),
         ]
       : h(
           'p.soft',
           rules.stored
-            ? 'The file has no rules, so only the roles of each user decide.'
+            ? 'The file has no rules, so only each user’s roles apply.'
             : rules.file
-              ? 'There are none, so everything is denied.'
-              : 'There is no file of rules, so every client may publish and subscribe to all topics.',
+              ? 'There are no rules, so everything is denied.'
+              : 'There is no ACL file, so every client may publish and subscribe to all topics.',
         ),
   )
 
@@ -127,7 +127,11 @@ function verdict(answer, rules, page) {
   if ('detail' in answer) return unanswered(answer)
   const { allowed, qos, rule, before, user } = answer
   if (answer.service_decides)
-    return answered('unknown', 'The service decides.', h('p', name(`No request was sent: ${rule}.`, 300)))
+    return answered(
+      'unknown',
+      'The auth service decides.',
+      h('p', name(`No request was sent: ${rule}.`, 300)),
+    )
   const others = before.filter(({ rule }) => !rules.items.some((it) => same(it, rule)))
   return answered(
     allowed ? 'yes' : 'no',
@@ -139,8 +143,8 @@ function verdict(answer, rules, page) {
         : rule === 'no rules'
           ? 'There are no rules.'
           : ['Decided by ', h('b.name', name(rule)), '.'],
-      ' Asked for ',
-      user ? ['the user ', h('b.name', name(user, 60))] : 'a client without a user name',
+      ' Checked for ',
+      user ? ['the user ', h('b.name', name(user, 60))] : 'a client without a username',
       '.',
     ),
     others.length > 0 &&
@@ -157,7 +161,7 @@ const same = (it, label) => label === it.place || label.endsWith(`(${it.place})`
 /** @param {Rule[]} all @param {Explanation | Problem | undefined} answer */
 function ruleTable(all, answer) {
   const told = answer && 'before' in answer ? answer : undefined
-  const columns = ['Rule', 'Topics', 'For', 'Only if', 'Written in']
+  const columns = ['Rule', 'Topics', 'For', 'Only if', 'Defined in']
   return table('rules stacked', columns, all, (it) => {
     const decides = told && same(it, told.rule)
     const missed = told?.before.find(({ rule }) => same(it, rule))
@@ -166,7 +170,7 @@ function ruleTable(all, answer) {
       [
         h('b', { class: it.effect }, `${it.effect} ${it.action}`),
         it.name && h('p.small.soft.name', name(it.name, 80)),
-        decides && h('p.small', h('b', 'This rule decides.')),
+        decides && h('p.small', h('b', 'This rule applies.')),
         missed && h('p.small.soft.name', name(missed.why, 300)),
       ],
       h(
@@ -185,7 +189,7 @@ function audience(it) {
   const all = [
     it.roles?.length && ['role ', h('span.name', name(it.roles.join(', '), 200))],
     it.users?.length && ['user ', h('span.name', name(it.users.join(', '), 200))],
-    it.anonymous && 'clients without a user name',
+    it.anonymous && 'clients without a username',
   ].filter(Boolean)
   return all.length ? all.map((text, i) => [i > 0 && ', ', text]) : 'all clients'
 }
@@ -205,7 +209,7 @@ const methods = {
   scram: 'SCRAM',
   jwt: 'token',
   http: 'HTTP service',
-  anonymous: 'no user name',
+  anonymous: 'no username',
 }
 
 /** @param {Rules} rules */
@@ -220,14 +224,14 @@ const authentication = (rules) =>
           'td',
           it.methods.some((method) => method !== 'none')
             ? it.methods.map((method) => methods[method] ?? method).join(', or ')
-            : state('warning', 'none: any user name is accepted'),
+            : state('warning', 'none: any username is accepted'),
         ),
       ),
     ),
     h(
       'p.soft.after',
       rules.subscribe === 'filter'
-        ? 'Every subscription is granted. Clients get only the messages that they may read.'
+        ? 'Every subscription is granted. Clients receive only the messages they are allowed to read.'
         : 'Subscriptions that no rule allows are refused.',
     ),
   )

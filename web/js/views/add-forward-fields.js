@@ -106,7 +106,7 @@ const influxLogin = (withDatabase) =>
     ? [
         text('database', 'Database', { required: true, full: true }),
         text('username', 'User'),
-        secret('password', 'Password', { hint: 'For InfluxDB 3: the token, and no user.' }),
+        secret('password', 'Password', { hint: 'For InfluxDB 3, enter the token and leave the user empty.' }),
       ]
     : [
         text('org', 'Organization', { required: true }),
@@ -118,8 +118,8 @@ const influxLogin = (withDatabase) =>
 export const topicFields = (kind) =>
   kind === 'bridge'
     ? [
-        lines('topics', 'Topics to send', { placeholder: 'zigbee2mqtt/#', hint: 'One filter on each line.' }),
-        lines('fetch', 'Topics to fetch from it', { placeholder: 'cabin/#' }),
+        lines('topics', 'Topics to send', { placeholder: 'zigbee2mqtt/#', hint: 'One filter per line.' }),
+        lines('fetch', 'Topics to receive', { placeholder: 'cabin/#' }),
       ]
     : lines('topics', 'Topics', {
         required: true,
@@ -128,7 +128,7 @@ export const topicFields = (kind) =>
           h('code', '{device}'),
           ' matches any one level, like ',
           h('code', '+'),
-          ', and gives it a name. One on each line.',
+          ', and gives it a name. One per line.',
         ],
       })
 
@@ -137,22 +137,22 @@ export const moreFields = (kind) => [
   lines('except', 'Except these topics', { placeholder: 'zigbee2mqtt/bridge/#' }),
   kind !== 'bridge' && [
     text('where', 'Only if', { full: true, placeholder: 'payload.temperature != nil' }),
-    text('content', 'Instead of the payload', { placeholder: 'payload.values' }),
-    text('time', 'Time of a message', { placeholder: 'when it arrived' }),
-    text('time_zone', 'Zone of a time that states none', {
-      placeholder: 'that of the broker, or Europe/Berlin',
+    text('content', 'Replace the payload with', { placeholder: 'payload.values' }),
+    text('time', 'Message timestamp', { placeholder: 'time of arrival' }),
+    text('time_zone', 'Default time zone', {
+      placeholder: 'the broker’s, or Europe/Berlin',
     }),
     text('each', 'Send each element of this list', { full: true, placeholder: 'payload.readings' }),
   ],
   optionsOf(kind),
   text('max_age', 'Drop messages older than', { placeholder: 'never, or 1h' }),
-  text('max_queued', 'Largest queue size', { placeholder: '1GiB' }),
+  text('max_queued', 'Maximum queue size', { placeholder: '1GiB' }),
   !['prometheus', 'publish'].includes(kind) && tlsFields(),
 ]
 
 /** @param {string} key @param {string} label @param {string} example */
 const expressions = (key, label, example) =>
-  lines(key, label, { placeholder: example, hint: 'A name and an expression on each line.' })
+  lines(key, label, { placeholder: example, hint: 'One name=expression per line.' })
 
 /** @param {string} kind @returns {Content} */
 function optionsOf(kind) {
@@ -160,11 +160,11 @@ function optionsOf(kind) {
   switch (kind) {
     case 'bridge':
       return [
-        text('prefix', 'Prefix of all topics there', { placeholder: 'sites/oslo/' }),
-        text('client_id', 'Client ID', { placeholder: 'this machine and the name' }),
-        oneOf('version', 'MQTT version', 'The best that works', ['5.0', '3.1.1']),
-        oneOf('qos', 'Highest QoS', 'As the messages have it', ['0', '1', '2']),
-        checkbox('Pass retained messages on as retained', { name: 'retain', checked: true }, 'check full'),
+        text('prefix', 'Remote topic prefix', { placeholder: 'sites/oslo/' }),
+        text('client_id', 'Client ID', { placeholder: 'hostname and bridge name' }),
+        oneOf('version', 'MQTT version', 'Highest supported', ['5.0', '3.1.1']),
+        oneOf('qos', 'Maximum QoS', 'Same as the message', ['0', '1', '2']),
+        checkbox('Preserve the retain flag', { name: 'retain', checked: true }, 'check full'),
       ]
     case 'influxdb':
       return [
@@ -175,19 +175,19 @@ function optionsOf(kind) {
     case 'postgres':
       return [
         expressions('columns', 'Columns of an existing table', 'watts=payload.ENERGY.Power'),
-        lines('update_by', 'Replace the row that has the same', {
-          hint: 'A column of the key on each line.',
+        lines('update_by', 'Replace rows with the same', {
+          hint: 'One key column per line.',
         }),
       ]
     case 'http':
       return [
         expressions('fields', 'Post an object with these fields', 'sensor=device'),
-        lines('headers', 'Further headers', { placeholder: 'X-Api-Key: 1234' }),
+        lines('headers', 'Additional headers', { placeholder: 'X-Api-Key: 1234' }),
         checkbox('Post several messages in one array', { name: 'batch' }, 'check full'),
       ]
     case 'publish':
       return [
-        oneOf('qos', 'QoS of the copies', 'The default, 1', ['0', '1', '2']),
+        oneOf('qos', 'QoS of the copies', 'Default (1)', ['0', '1', '2']),
         checkbox('Retain the copies', { name: 'retain' }, 'check'),
       ]
     default:
@@ -196,12 +196,12 @@ function optionsOf(kind) {
 }
 
 const tlsFields = () => [
-  lines('ca', 'Certificate of its authority', {
+  lines('ca', 'CA certificate', {
     placeholder: '-----BEGIN CERTIFICATE-----',
-    hint: 'Paste it if the server has a certificate of its own making.',
+    hint: 'Needed if the server uses a self-signed certificate or a private CA.',
   }),
   lines('cert', 'Client certificate'),
-  lines('key', 'Key of the client certificate'),
-  text('server_name', 'Name in its certificate', { placeholder: 'the host of the address' }),
+  lines('key', 'Client private key'),
+  text('server_name', 'TLS server name', { placeholder: 'the host in the address' }),
   checkbox('Accept any certificate', { name: 'insecure' }, 'check'),
 ]

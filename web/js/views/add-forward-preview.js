@@ -76,27 +76,24 @@ export function preview(kind, page) {
       h(
         'button.link',
         { key: 'source', type: 'button', click: switchSource },
-        typed ? 'Use a real one' : 'Type one',
+        typed ? 'Use a real message' : 'Enter a message',
       ),
     ),
     typed && typedMessage(page),
     !answer &&
-      h(
-        'p.soft',
-        typed ? 'Give the message a topic.' : 'Name some topics to see what their messages would become.',
-      ),
+      h('p.soft', typed ? 'Enter a topic for the message.' : 'Enter topics to preview what would be sent.'),
     answer?.wrong &&
       h(
         'p.soft.name',
         name(explain({ ...answer.wrong, hint: answer.wrong.hint && `(${answer.wrong.hint})` }), 500),
       ),
     answer?.messages?.length === 0 &&
-      h('p.soft', 'No recent or retained message matches. The next one appears here.'),
+      h('p.soft', 'No recent or retained message matches. The next match will appear here.'),
     answer?.topics > 0 && h('p.soft', `At least ${plural(answer.topics, 'topic matches', 'topics match')}.`),
     message &&
       !typed && [
         h('h3', `This message, from ${age(message.at, page.now)} ago`),
-        block(`${message.topic}\n${message.payload ?? `${count(message.size)} bytes that are not text`}`),
+        block(`${message.topic}\n${message.payload ?? `${count(message.size)} bytes of binary data`}`),
       ],
     message && outcome(message, kind),
   )
@@ -142,14 +139,14 @@ const block = (text) =>
 /** @param {Message} message @param {string} kind */
 function outcome({ sends = '', error }, kind) {
   if (error) return [h('h3', 'would be rejected'), h('p.name', name(error, 1000))]
-  if (!sends) return h('h3', 'would be left out')
+  if (!sends) return h('h3', 'would be skipped')
   // The sinks for numbers add remarks, such as: # skips "trend": it is a text
   const isRemark = (/** @type {string} */ line) =>
     ['influxdb', 'prometheus'].includes(kind) && line.startsWith('# ')
   const all = sends.split('\n')
   const sent = all.filter((line) => !isRemark(line))
   return [
-    h('h3', sent.length ? 'would become' : 'would be left out'),
+    h('h3', sent.length ? 'would become' : 'would be skipped'),
     sent.length > 0 && block(sent.join('\n')),
     all
       .filter(isRemark)

@@ -28,8 +28,8 @@ export default view({
         ['Forwards', page.link('forwards')],
       ],
       lead: edited
-        ? 'Messages that wait stay in its queue, and go to the new destination.'
-        : 'If the destination is down, messages wait here until it is back.',
+        ? 'Queued messages are kept and sent to the new destination.'
+        : 'If the destination is down, messages are queued until it is back.',
     })
     if (!stored) return [top, notStored(page)]
     const kind = edited?.kind ?? page.memory.kind ?? 'influxdb'
@@ -55,8 +55,8 @@ const notStored = (page) =>
   h(
     'p.empty',
     page.may('admin')
-      ? 'Only a broker with a data directory stores bridges and sinks.'
-      : 'Only administrators add bridges and sinks. Log in with a token of the role admin.',
+      ? 'Storing bridges and sinks requires a data directory.'
+      : 'Only administrators can add bridges and sinks. Log in with an admin token.',
   )
 
 /** @param {Stored} it */
@@ -98,7 +98,7 @@ function settings(kind, edited, page) {
           switchVersion,
         ),
       ),
-    h('h2', 'Which messages'),
+    h('h2', 'Messages to forward'),
     h('div.fields', { key: 'topics' }, topicFields(kind)),
     h(
       'details',
@@ -166,12 +166,12 @@ const connection = ({ passed, problem, hint, yaml }, kind, page) =>
     ),
     kind === 'http' &&
       !problem &&
-      h('p.small.soft', 'Only the first message can test the path and the headers.'),
+      h('p.small.soft', 'The path and headers are not tested until the first message is sent.'),
     h(
       'details',
       h('summary', 'For the configuration file'),
       h('pre.name', { tabIndex: 0 }, yaml),
-      h('p.small.soft', 'If it names files, put the secrets and certificates there.'),
+      h('p.small.soft', 'Put the secrets and certificates in any files that it refers to.'),
     ),
     h('p', copyButton(yaml, page, 'Copy as YAML')),
   )

@@ -29,7 +29,7 @@ export function importList(page) {
       'div.new-device',
       summary(result),
       passwords(result),
-      h('a', { href: page.link('devices') }, 'Show the devices'),
+      h('a', { href: page.link('devices') }, 'Show devices'),
     )
   const running = file !== undefined && !result && !fault
   return h(
@@ -41,11 +41,11 @@ export function importList(page) {
     },
     h(
       'p.soft',
-      'The list is CSV with titles in its first row, a password file, or an export. Devices without a password get one.',
+      'Import a CSV file with a header row, a password file or an export. Passwords are generated for devices that have none.',
     ),
-    field('A file', h('input', { type: 'file', name: 'file' })),
+    field('File', h('input', { type: 'file', name: 'file' })),
     field(
-      'Or its text',
+      'Or paste its contents',
       h('textarea.mono', {
         name: 'text',
         rows: 6,
@@ -98,11 +98,11 @@ const summary = ({ stored, added, changed, unchanged, left_out: left = [], reope
       ),
       ` Changed: ${count(changed)}. Unchanged: ${count(unchanged)}.`,
     ),
-    left.length > 0 && h('p.name', `Left out, because they were removed: ${name(left.join(', '), 1000)}`),
+    left.length > 0 && h('p.name', `Skipped because they were removed: ${name(left.join(', '), 1000)}`),
     reopened.length > 0 &&
       h(
         'p.name.warn',
-        `The list undoes a disabled user or a revoked login: ${name(reopened.join(', '), 1000)}`,
+        `The list re-enables a disabled user or restores a revoked login: ${name(reopened.join(', '), 1000)}`,
       ),
     warnings.map((text) => h('p.name.warn', name(text, 500))),
   )
@@ -115,8 +115,8 @@ function passwords({ passwords: all }) {
     new Blob(['user,password\n', ...all.map((it) => `${cell(it.user)},${cell(it.password)}\n`)])
   return (
     all.length > 0 && [
-      h('p', `Save the ${plural(all.length, 'new password')} now. Myelin does not show them again.`),
-      button('Download the passwords', () => save(csv(), 'myelin-passwords.csv'), { class: 'main' }),
+      h('p', `Save the ${plural(all.length, 'new password')} now. They will not be shown again.`),
+      button('Download passwords', () => save(csv(), 'myelin-passwords.csv'), { class: 'main' }),
     ]
   )
 }

@@ -27,8 +27,8 @@ import { addressKinds } from './test.js'
 const kinds = {
   ...addressKinds,
   request: 'A device answers a command',
-  silence: 'Devices send something in time',
-  online: 'Devices say that they are online',
+  silence: 'Devices publish on time',
+  online: 'Devices report that they are online',
   tls: 'TLS and the certificate',
 }
 
@@ -41,7 +41,7 @@ export default view({
     const edited = probes?.items.find((it) => it.probe === wanted && isEditable(it))
     const top = head(edited ? `Edit ${name(edited.probe)}` : 'Add a probe', {
       path: [toProbes(page)],
-      lead: 'A probe uses an MQTT server as a client does, again and again, and alerts when that fails.',
+      lead: 'A probe regularly tests an MQTT server as a client and alerts you when the test fails.',
     })
     if (!probes) return [top, notStored(page)]
     return [
@@ -50,7 +50,7 @@ export default view({
         !edited &&
         h(
           'p.reason.name',
-          `${name(wanted)} cannot be edited here. It is not a stored probe, or it is set on the page of its device.`,
+          `${name(wanted)} cannot be edited here. It is not a stored probe, or it is configured on its device’s page.`,
         ),
       testedForm(page, {
         what: 'probe',
@@ -74,8 +74,11 @@ export default view({
         'Stored probes',
         probes.items.length
           ? table('stacked stored', ['Probe', 'What it does', h('td')], probes.items, (it) => row(it, page))
-          : h('p.soft', 'There is none yet.'),
-        h('p.soft', 'Probes that are set in the monitor’s file are not listed here. Edit them in that file.'),
+          : h('p.soft', 'No stored probes yet.'),
+        h(
+          'p.soft',
+          'Probes defined in the monitor’s configuration file are not listed here. Edit them in that file.',
+        ),
       ),
     ]
   },
@@ -106,28 +109,28 @@ function fields(kind, edited, page) {
       required: secret('target'),
       placeholder: 'this broker, or mqtts://broker.example',
     }),
-    input('interval', 'Time between runs', { placeholder: '1m' }),
-    input('username', 'User name'),
+    input('interval', 'Interval', { placeholder: '1m' }),
+    input('username', 'Username'),
     secretInput('password', 'Password'),
     h(
       'div.more',
       { key: kind },
       kind === 'request'
         ? [
-            input('publish', 'Topic of the command', { required: true, placeholder: 'heater/get' }),
+            input('publish', 'Command topic', { required: true, placeholder: 'heater/get' }),
             input('payload', 'Command'),
           ]
         : !devices &&
             !['connect', 'tls'].includes(kind) &&
-            input('publish', 'Topic', { placeholder: 'its own' }),
+            input('publish', 'Topic', { placeholder: 'automatic' }),
       kind !== 'request' && secret('payload') && input('payload', 'Message'),
       (devices || kind === 'request') &&
-        input('subscribe', devices ? 'Topic filter of the devices' : 'Topic of the answer', {
+        input('subscribe', devices ? 'Device topic filter' : 'Response topic', {
           required: !edited?.device, // the watch of a device needs no topic
           placeholder: example,
         }),
       devices &&
-        input('silent', `Longest time ${kind === 'online' ? 'offline' : 'without a message'}`, {
+        input('silent', `Maximum time ${kind === 'online' ? 'offline' : 'without a message'}`, {
           required: kind === 'silence',
           placeholder: '10m',
         }),
@@ -148,7 +151,7 @@ const row = (it, page) =>
         : `${it.kind} every ${span(it.interval_ms / 1000)} at `,
       it.target ? h('code.name', name(it.target)) : 'this broker',
       it.subscribe && [', ', h('code.name', name(it.subscribe))],
-      it.unused && h('p.name', h('b', 'It does not run: '), name(it.unused, 300)),
+      it.unused && h('p.name', h('b', 'Not running: '), name(it.unused, 300)),
     ),
     h('td.number', isEditable(it) && editButton(page, it.probe), removeProbe(page, it.probe)),
   )

@@ -40,10 +40,10 @@ export default view({
     })
     if (!answers.kinds) return [top, unavailable(page)]
     if (list) return [top, importList(page)]
-    if (!added) return [top, section('1. Choose the kind and a name', form(answers.kinds, page))]
+    if (!added) return [top, section('1. Choose a kind and a name', form(answers.kinds, page))]
     return [
       top,
-      section('2. Enter these on the device', deviceSettings(added, page)),
+      section('2. Enter these settings on the device', deviceSettings(added, page)),
       section(
         '3. Watch it connect',
         arrival(added.user, answers, page),
@@ -54,9 +54,9 @@ export default view({
           h(
             'a.name',
             { href: deviceAddress(page, `user:${added.user}`) },
-            `Open the page of ${name(added.user, 60)}`,
+            `Open the page for ${name(added.user, 60)}`,
           ),
-          ' for its values and its alert, when you have copied the password.',
+          ' to see its values and set up alerts. Copy the password first.',
         ),
       ),
     ]
@@ -99,18 +99,18 @@ const form = (kinds, page) =>
     h(
       'p.soft',
       { id: 'naming' },
-      'The name becomes the user name, and a part of the topics. For ESPHome, use the name of the node.',
+      'The name is used as the username and in the device’s topics. For ESPHome, use the node name.',
     ),
     page.memory.kind === 'zigbee2mqtt' &&
       field(
-        'Its base_topic, if you have changed it',
+        'base_topic, if you changed it',
         h('input', {
           name: 'base',
           placeholder: 'zigbee2mqtt',
           autocapitalize: 'none',
           spellcheck: false,
           pattern: '[^+#$\\/][^+#]*',
-          title: 'A topic without + and #, which begins with neither $ nor /',
+          title: 'A topic that contains no + or # and does not start with $ or /',
         }),
       ),
     page.memory.kind === 'zigbee2mqtt' &&
@@ -122,7 +122,9 @@ const form = (kinds, page) =>
           checkbox(`Alert me when ${text}`, { name: 'all', value: all, checked: all === 'detectors' }),
         ),
       ),
-    checkbox('The device lacks TLS, like most Tasmota plugs and Shelly Gen1 (--plain)', { name: 'plain' }),
+    checkbox('The device does not support TLS, like most Tasmota plugs and Shelly Gen1 (--plain)', {
+      name: 'plain',
+    }),
     h('button.main', { disabled: Boolean(page.memory.adding) }, 'Add'),
   )
 

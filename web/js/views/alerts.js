@@ -42,7 +42,7 @@ export default view({
     const kinds = new Map(probes?.items.map((it) => [it.probe, it.kind]))
     const firing = alerts.items.filter((it) => it.state === 'firing' && !it.quiet)
     return [
-      tabHead(firing.length ? plural(firing.length, 'alert fires', 'alerts fire') : 'No alert fires', {
+      tabHead(firing.length ? plural(firing.length, 'alert firing', 'alerts firing') : 'No alerts firing', {
         lead: others(alerts.items),
         actions: page.may('operate') && button('Silence…', () => silence(page)),
       }),
@@ -74,10 +74,10 @@ export default view({
 const first = (page) =>
   h(
     'p.empty',
-    page.has('broker') && 'The page of a device has “Alert me when”. ',
-    'An alert fires when a probe keeps failing, or by a rule in the monitor’s file. ',
+    page.has('broker') && 'To set up a device alert, use “Alert me when” on the device’s page. ',
+    'An alert fires when a probe keeps failing, or when a rule in the monitor’s configuration file matches. ',
     page.may('admin') &&
-      page.has('broker') && [h('a', { href: page.link('receivers') }, 'Receivers'), ' are told of it.'],
+      page.has('broker') && [h('a', { href: page.link('receivers') }, 'Receivers'), ' are then notified.'],
   )
 
 /** @param {Alert[]} all */
@@ -179,11 +179,11 @@ function who(it, page) {
         : it.quiet_reason === 'alert'
           ? ['explained by ', h('span.name', name(it.quiet_alert ?? ''))]
           : it.fires_at
-            ? ['fires at ', time(it.fires_at, page.now), ' if it lasts']
-            : !it.notified && !it.undelivered && 'there is no receiver'
+            ? ['fires at ', time(it.fires_at, page.now), ' if it persists']
+            : !it.notified && !it.undelivered && 'no receiver'
   return [
     names,
-    it.undelivered && h('small.soft', 'not delivered so far: ', name(it.undelivered.join(', '))),
+    it.undelivered && h('small.soft', 'not yet delivered: ', name(it.undelivered.join(', '))),
     why && h('small.soft', why),
   ]
 }
@@ -223,14 +223,14 @@ function objective(it) {
       spent
         ? state('failing', overspent(it.budget_left))
         : fast
-          ? state('warning', `${left} of the error budget left, gone in ${span(seconds)}`)
+          ? state('warning', `${left} of the error budget left, exhausted in ${span(seconds)}`)
           : `${left} of the error budget left`,
     ),
     h(
       'small.soft',
       it.burn_rate < 0.05
         ? 'Nothing spent in the last hour'
-        : `In the last hour spent ${count(it.burn_rate)} times as fast as it allows`,
+        : `Burn rate in the last hour: ${count(it.burn_rate)} times the allowed rate`,
     ),
   )
 }
@@ -238,7 +238,7 @@ function objective(it) {
 /** @param {number} left in percent, not above 0 */
 const overspent = (left) =>
   left > -0.5
-    ? 'The error budget is spent'
+    ? 'Error budget exhausted'
     : `Error budget exceeded by ${left < -1000 ? `${count(-left / 100)} times` : `${count(-left)} %`}`
 
 const firstDay = () => {
@@ -302,7 +302,7 @@ function week(events, alerts, kinds, page) {
   return h(
     'section.week',
     h('h2', `Last ${days} days`),
-    all.length === 0 && h('p.soft', 'No alert fired.'),
+    all.length === 0 && h('p.soft', 'No alerts fired.'),
     all.length > 0 &&
       h(
         'ul',
@@ -410,8 +410,8 @@ const delivery = (it, title, page) =>
           { class: it.again ? 'warn' : 'fail' },
           h('span.name', name(it.error, 300)),
           it.again
-            ? `. ${plural(it.attempts, 'attempt')}, another one follows.`
-            : `. Given up after ${plural(it.attempts, 'attempt')}.`,
+            ? `. ${plural(it.attempts, 'attempt')}, will retry.`
+            : `. Gave up after ${plural(it.attempts, 'attempt')}.`,
         ),
     ),
   )
@@ -444,7 +444,7 @@ function scope(it) {
 /** @param {Silence} it @param {Page} page */
 async function end(it, page) {
   const done = await page.act('DELETE', `/monitor/silences/${it.id}`)
-  if (done) page.say('The silence has ended. Alerts that still fire are sent now.')
+  if (done) page.say('The silence has ended. Alerts that are still firing will be sent now.')
 }
 
 /** Keeps only the next occurrence of each recurring maintenance window. @param {Maintenance[]} all */

@@ -25,8 +25,8 @@ export default view({
         'form.search',
         { role: 'search', submit: onSubmit() },
         searchField(page, {
-          label: 'Only this user',
-          placeholder: 'The whole name of a user',
+          label: 'Filter by user',
+          placeholder: 'Exact username',
           filter: 'user',
           also: { cursor: '' },
         }),
@@ -38,8 +38,8 @@ export default view({
         : h(
             'p.empty',
             user
-              ? 'No change of this user is recorded.'
-              : 'Nothing was changed yet. Each change of a user, a role, a token, a probe, a receiver or a forward is listed here, and each download of a backup.',
+              ? 'No changes are recorded for this user.'
+              : 'No changes yet. Changes to users, roles, tokens, probes, receivers and forwards are listed here, as are backup downloads.',
           ),
       h(
         'p.after',

@@ -43,7 +43,7 @@ function row(it) {
     h('td', h('span.label.soft', `${label} `), n === undefined ? h('span.soft', 'unknown') : count(n))
   return tableRow(
     { key: it.name, class: shape === 'failing' ? 'failing' : '' },
-    [h('span.name', name(it.name, 60)), it.here && h('span.soft', ' (this one)')],
+    [h('span.name', name(it.name, 60)), it.here && h('span.soft', ' (this node)')],
     h('td', state(shape, it.state)),
     h('td', it.role),
     figure(it.clients, 'Clients'),
@@ -53,7 +53,7 @@ function row(it) {
       'td',
       it.monitor && h('p', monitor(it.monitor)),
       it.problem && h('p', name(it.problem, 400)),
-      it.differs && state('warning', `other settings: ${it.differs.join(', ')}`),
+      it.differs && state('warning', `settings differ: ${it.differs.join(', ')}`),
     ),
   )
 }

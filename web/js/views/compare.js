@@ -20,13 +20,13 @@ export default view({
     const all = page.memory.results
     return [
       head('MQTT and HTTP', {
-        lead: 'What the same job costs over each protocol. The file stays in this browser.',
+        lead: 'Compare the cost of the same job over each protocol. The file stays in this browser.',
       }),
       h(
         'form',
         { ariaLabel: 'Results', submit: onSubmit() },
         field(
-          'File with the results',
+          'Results file',
           h('input', { type: 'file', change: (/** @type {Event} */ event) => read(event, page) }),
         ),
         !all && h('pre', 'myelin compare --json > result.json'),
@@ -47,7 +47,7 @@ async function read(event, page) {
     if (!results.length || !results.every(valid)) throw new Error()
     page.memory.results = results
   } catch {
-    page.memory.problem = `${name(file.name, 60)} does not have results of "myelin compare --json".`
+    page.memory.problem = `${name(file.name, 60)} does not contain the output of "myelin compare --json".`
   }
   page.draw()
 }
@@ -114,7 +114,7 @@ function charts(all, page) {
       ),
     ),
     radios.length > 0 &&
-      h('p.soft', 'Battery life is an estimate, and more is better. Of all else, less is better.'),
+      h('p.soft', 'Battery life is an estimate; higher is better. For everything else, lower is better.'),
   ]
 }
 

@@ -17,18 +17,23 @@ export function rights(it, user, page) {
   if (!page.may('admin')) return null
   const { publish = [], subscribe = [], except = [] } = it.settings ?? {}
   const all = [
-    ...publish.map((filter) => [subscribe.includes(filter) ? 'Send and read' : 'Send', filter]),
-    ...subscribe.filter((filter) => !publish.includes(filter)).map((filter) => ['Read', filter]),
+    ...publish.map((filter) => [subscribe.includes(filter) ? 'Publish and subscribe' : 'Publish', filter]),
+    ...subscribe.filter((filter) => !publish.includes(filter)).map((filter) => ['Subscribe', filter]),
   ]
   const shown = page.memory.rights === it.id ? all : all.slice(0, fewRights)
   const check = page.link('access', { client: it.client_id, user: it.user })
   return block(
     'rights',
-    'What it may do',
+    'Permissions',
     user?.stored && linkButton('Change', () => editRoles(user, page)),
     it.parent &&
       it.stored &&
-      h('p.note', 'It shares this with the other clients of ', h('b.name', name(it.user ?? '', 60)), '.'),
+      h(
+        'p.note',
+        'These permissions are shared by all clients of ',
+        h('b.name', name(it.user ?? '', 60)),
+        '.',
+      ),
     h(
       'ul',
       [...shown, ...except.map((filter) => ['Except', filter])].map(([verb, filter]) =>
@@ -37,7 +42,7 @@ export function rights(it, user, page) {
     ),
     h(
       'p.note.links',
-      it.settings && !all.length && h('span', 'No rule allows it a topic.'),
+      it.settings && !all.length && h('span', 'No rule grants access to any topic.'),
       all.length > shown.length &&
         linkButton(`${count(all.length - shown.length)} more`, () => page.remember({ rights: it.id })),
       !it.settings && h('a', { href: check }, 'Check a topic against the rules'),
@@ -56,7 +61,7 @@ export function userFacts(it, page) {
   const all = {
     Roles: roles?.length ? roles : 'none',
     Attributes: name(attributesOf(it).join(', '), 1000),
-    'Only as': name(it.client_id ?? ''),
+    'Required client ID': name(it.client_id ?? ''),
     Login: it.stored
       ? it.plain && 'also without TLS'
       : `from a file${it.password ? '' : ', without a password'}`,
@@ -80,7 +85,7 @@ export function settings({ settings: login, kind_title: kind }, user, page) {
   const renewed = page.memory.renewed?.user === login.user ? page.memory.renewed : undefined
   return block(
     'login-settings',
-    'Its settings',
+    'Device settings',
     renewed?.settings && copyButton(renewed.settings, page, kind ? `Copy for ${kind}` : 'Copy all'),
     loginFields(login, page, user?.stored && linkButton('Replace…', () => renewPassword(user, page))),
     login.settings &&
@@ -88,7 +93,10 @@ export function settings({ settings: login, kind_title: kind }, user, page) {
         'details',
         h('summary', 'As text to paste'),
         !renewed &&
-          h('p.note', 'Put the device’s password in place of PASSWORD, or press Replace… for a new one.'),
+          h(
+            'p.note',
+            'Replace PASSWORD with the device’s password, or click Replace… to generate a new one.',
+          ),
         pasteText(renewed ?? login),
       ),
   )

@@ -29,10 +29,9 @@ export function actions({ device, client, id, user }, page) {
       button('Send a message…', () => publish(page, commandTopic(device)), { key: 'send' }),
     menu('More', [
       device && id !== undefined && ['Connection details', () => page.choose({ details: 1 })],
-      page.may('admin') &&
-        watched && ['Watch its packets', () => (location.hash = page.link('wire', watched))],
+      page.may('admin') && watched && ['Watch packets', () => (location.hash = page.link('wire', watched))],
       operate && client?.connected && ['Disconnect', () => disconnect(client.client_id, page)],
-      operate && client && ['End its session…', () => end(client.client_id, page)],
+      operate && client && ['End session…', () => end(client.client_id, page)],
       ...(user?.stored ? ofUser(user, page) : []),
     ]),
   ]
@@ -49,7 +48,7 @@ function commandTopic(it) {
 const disconnect = (id, page) =>
   change(
     page,
-    'Disconnected. It may connect again.',
+    'Disconnected. The client may reconnect.',
     'POST',
     address('/clients/{client_id}/disconnect', { client_id: id }),
     {},
@@ -72,19 +71,17 @@ async function end(id, page) {
         'This deletes ',
         h(
           'b',
-          held > 0
-            ? `${plural(held, 'message')} (${bytes(it.bytes)}) that it has not received`
-            : 'no messages',
+          held > 0 ? `${plural(held, 'message')} (${bytes(it.bytes)}) not yet delivered` : 'no messages',
         ),
         ', and ',
         h('b', plural(it.subscriptions, 'subscription')),
         '. You cannot undo this.',
       ),
-      it.connected && h('p', 'The client is disconnected. If it connects again, it begins a new session.'),
+      it.connected && h('p', 'The client will be disconnected. If it reconnects, it starts a new session.'),
     ],
     async run() {
       const path = address('/sessions/{client_id}', { client_id: id, disconnect: it.connected })
-      const done = await change(page, 'The session has ended.', 'DELETE', path)
+      const done = await change(page, 'Session ended.', 'DELETE', path)
       if (done) location.hash = page.link('devices')
       return done
     },
@@ -110,7 +107,7 @@ const ofUser = (it, page) => [
     () =>
       remove(page, {
         what: `the user ${name(it.name)}`,
-        effect: 'Its connections end, and its sessions and waiting messages are deleted.',
+        effect: 'The user’s connections will be closed, and its sessions and queued messages deleted.',
         path: pathOf(it),
         then: () => (location.hash = page.link('devices')),
       }),
@@ -123,7 +120,10 @@ const disable = (it, page) =>
     title: `Disable ${name(it.name)}?`,
     action: 'Disable',
     content: () =>
-      h('p', 'Its connections end, and it cannot connect until you enable it. Its sessions stay.'),
+      h(
+        'p',
+        'The user will be disconnected and cannot connect until you enable it again. Its sessions are kept.',
+      ),
     run: () => change(page, `${name(it.name)} is disabled.`, 'POST', pathOf(it, '/disable')),
   })
 
@@ -131,10 +131,10 @@ const disable = (it, page) =>
 export const renewPassword = (it, page) =>
   dialog({
     title: `New password for ${name(it.name)}`,
-    action: 'Create it',
+    action: 'Create password',
     content: () => [
       h('p', 'The old password works until the device first uses the new one.'),
-      checkbox('Revoke the old password now, and end its connections', { name: 'revoke' }),
+      checkbox('Revoke the old password now and close its connections', { name: 'revoke' }),
     ],
     async run(form) {
       const answer = await page.act('POST', pathOf(it, '/password'), { revoke: form.has('revoke') })
@@ -148,7 +148,7 @@ export const renewPassword = (it, page) =>
 /** @param {User} it @param {Page} page */
 export const editRoles = (it, page) =>
   dialog({
-    title: `Roles of ${name(it.name)}`,
+    title: `Roles for ${name(it.name)}`,
     action: 'Save',
     content: () => [
       field(
@@ -160,7 +160,7 @@ export const editRoles = (it, page) =>
           spellcheck: false,
         }),
       ),
-      h('p.soft', 'Separate them by commas. Their rules are checked in this order.'),
+      h('p.soft', 'Separate roles with commas. Their rules are checked in this order.'),
       field(
         'Attributes',
         h('textarea.mono', {
@@ -170,7 +170,7 @@ export const editRoles = (it, page) =>
           spellcheck: false,
         }),
       ),
-      h('p.soft', 'One in each line. A rule can use them in its topics, as in sites/%{site}/#.'),
+      h('p.soft', 'One per line. Rules can use attributes in topics, as in sites/%{site}/#.'),
     ],
     run(form) {
       /** @param {string} key @param {RegExp} separator */

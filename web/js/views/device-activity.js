@@ -59,16 +59,15 @@ export function activity(it, page) {
       ),
     answer?.detail
       ? h('p.note', explain(answer))
-      : !items?.length && h('p.note', items ? 'Nothing has happened lately.' : '…'),
+      : !items?.length && h('p.note', items ? 'No recent activity.' : '…'),
     h(
       'p.note.links',
       { key: 'links' },
       next && linkButton('Show older', older, { key: 'older' }),
-      listed.cursor &&
-        linkButton('Show the newest', () => turn({ limit: few, cursor: '' }), { key: 'newest' }),
+      listed.cursor && linkButton('Show newest', () => turn({ limit: few, cursor: '' }), { key: 'newest' }),
       history && linkButton('Export…', () => exportMessages(it, items ?? [], page), { key: 'export' }),
       incomplete && h('span', asSentence(name(incomplete, 300))),
-      history === false && h('span', 'Without a history, earlier messages are not known.'),
+      history === false && h('span', 'Earlier messages are unavailable because the history is off.'),
     ),
   )
 }
@@ -107,9 +106,9 @@ function exportMessages(it, shown, page) {
         'Topics',
         h('input.mono', { name: 'filter', defaultValue: filter, required: true, spellcheck: false }),
       ),
-      h('p.soft', 'The file has all messages of these topics, also those from other clients.'),
-      field('Of the last', select({ '24h': 'day', '7d': 'week', '31d': 'month' }, { name: 'since' })),
-      field('As', select({ csv: 'CSV', jsonl: 'JSON lines' }, { name: 'format' })),
+      h('p.soft', 'The export contains all messages on these topics, including messages from other clients.'),
+      field('From the last', select({ '24h': 'day', '7d': 'week', '31d': 'month' }, { name: 'since' })),
+      field('Format', select({ csv: 'CSV', jsonl: 'JSON lines' }, { name: 'format' })),
     ],
     run(form) {
       const params = Object.fromEntries([...form].map(([key, value]) => [key, String(value)]))
@@ -137,7 +136,7 @@ const wrapping = (text) => text.split(/(?<=[/,])/).map((part) => [part, h('wbr')
 export const payloadLine = ({ payload, payload_base64: binary, size = 0 }) =>
   payload
     ? h('code.name', wrapping(oneLine(payload, longestPayload)), size > longestPayload && '…')
-    : h('span.soft', binary ? `${bytes(size)}, not text` : 'empty')
+    : h('span.soft', binary ? `${bytes(size)}, binary` : 'empty')
 
 /** @param {Entry} it @param {Page} page */
 const topicLink = ({ topic = '' }, page) =>

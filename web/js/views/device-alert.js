@@ -55,13 +55,13 @@ export function alert(it, receivers, page) {
     h('ul', lines),
     told?.length === 0 &&
       Boolean(it.alert ?? it.rules?.length) &&
-      h('p.note', toReceivers('Add a receiver'), ' to be told.'),
+      h('p.note', toReceivers('Add a receiver'), ' to get notifications.'),
   )
 }
 
 /** The options of a select for a time. @param {number[]} all in seconds */
 export const timeChoices = (all) =>
-  Object.fromEntries(all.map((seconds) => [seconds, seconds ? `for ${period(seconds)}` : 'at once']))
+  Object.fromEntries(all.map((seconds) => [seconds, seconds ? `for ${period(seconds)}` : 'immediately']))
 
 /** @param {number} seconds */
 const period = (seconds) => (seconds % 3600 ? span(seconds) : `${seconds / 3600} h`)
@@ -137,10 +137,10 @@ function watchLine({ it, page, store }) {
     () => set(on ? false : silent),
     select(
       timeChoices([...atOnce, ...limits, silent]),
-      { value: String(silent), ariaLabel: 'Time until the alert' },
+      { value: String(silent), ariaLabel: 'Alert delay' },
       (limit) => (on ? set(Number(limit)) : page.remember({ limit: Number(limit) })),
     ),
-    it.usual_period ? h('small.soft', `It usually sends every ${span(it.usual_period)}.`) : null,
+    it.usual_period ? h('small.soft', `Usually publishes every ${span(it.usual_period)}.`) : null,
   )
 }
 
@@ -166,7 +166,7 @@ function gatewayLine(all, text, { it, page, store }) {
     () => set(!on),
     rule && ruleNote(rule),
     rule?.state === 'matches' &&
-      h('small', h('a', { href: page.link('probe', { probe: rule.probe }) }, 'Show its alerts')),
+      h('small', h('a', { href: page.link('probe', { probe: rule.probe }) }, 'Show alerts')),
   )
 }
 
@@ -179,7 +179,7 @@ function ruleLine(rule, it, page) {
   const match = it.matches?.find((one) => one.probe === rule.probe)
   const isShared = Boolean(rule.filter ?? rule.all)
   const text = name(rule.text)
-  const effect = `${isShared ? 'No device raises' : 'This device no longer raises'} an alert when ${text}.`
+  const effect = `${isShared ? 'No device will raise' : 'This device will no longer raise'} an alert when ${text}.`
   const look = match
     ? stateOf('alert', match.severity)
     : stateOf(rule.state === 'matches' ? 'ok' : rule.state)
@@ -196,8 +196,8 @@ function ruleLine(rule, it, page) {
           'For all devices ',
           rule.all
             ? rule.filter === '#'
-              ? 'of the home'
-              : 'of its gateway'
+              ? 'in the home'
+              : 'behind its gateway'
             : ['on ', h('code.name', name(rule.filter ?? '', 120))],
         ),
       ruleNote(rule),
@@ -240,8 +240,8 @@ function heard(it, page) {
       ' ',
       forgetButton(it, page),
     ],
-    'Usually every': it.usual_period && span(it.usual_period),
-    'May be silent for': it.limit && span(it.limit),
+    'Usual interval': it.usual_period && span(it.usual_period),
+    'Silence limit': it.limit && span(it.limit),
     Topic: it.topic && h('code.name', name(it.topic, 120)),
   }
   return h(

@@ -54,16 +54,16 @@ export const details = ({ client, traffic, subscriptions, ownEnds }, page, closa
           plural(client.subscriptions, 'subscription'),
           subscriptions && filters(subscriptions, client, page),
         ),
-        section('What it uses', uses(client)),
+        section('Resource usage', uses(client)),
       ],
-      section('Why connections ended', ownEnds && ending(ownEnds.items, page)),
+      section('Disconnect reasons', ownEnds && ending(ownEnds.items, page)),
     ),
   )
 
 /** @param {Client} it */
 const about = (it) => [
   h('span', 'Client ID ', h('code.name', name(it.client_id, 100))),
-  it.user ? h('span', 'User ', h('span.name', name(it.user, 60))) : it.connected && h('span', 'No user name'),
+  it.user ? h('span', 'User ', h('span.name', name(it.user, 60))) : it.connected && h('span', 'No username'),
   it.address && h('code.name', name(it.address)),
   it.node && h('span', 'Node ', h('span.name', name(it.node))),
   it.version && h('span', `MQTT ${it.version}`),
@@ -105,7 +105,7 @@ function charts(it, traffic, page) {
       { key: label },
       h('p', h('span.soft', label), h('b', now), total && h('small.soft', total)),
       h('m-rates', {
-        ariaLabel: `${label}, ${now}. The arrow keys read the values.`,
+        ariaLabel: `${label}, ${now}. Use the arrow keys to read values.`,
         data: {
           from,
           to,
@@ -127,13 +127,13 @@ function charts(it, traffic, page) {
     ),
     it.connected && [
       chart(
-        'From it',
+        'From device',
         rate(traffic.in.at(-1) ?? it.rate_in ?? 0),
         `${count(it.publish_in)} since it connected, ${bytes(it.payload_in)}`,
         traffic.in,
       ),
       chart(
-        'To it',
+        'To device',
         rate(traffic.out.at(-1) ?? it.rate_out ?? 0),
         `${count(it.publish_out)} since it connected, ${bytes(it.payload_out)}`,
         traffic.out,
@@ -152,7 +152,7 @@ function charts(it, traffic, page) {
 const unsubscribe = (filter, { client_id }, page) =>
   remove(page, {
     what: `the subscription to ${name(filter, 60)}`,
-    effect: 'The device gets no more of these messages, unless it subscribes again.',
+    effect: 'The device will stop receiving these messages unless it subscribes again.',
     path: address('/clients/{client_id}/subscriptions', { client_id, filter }),
   })
 
@@ -178,7 +178,7 @@ const filters = (all, client, page) =>
             ? h('p.soft', 'Only the first 1,000 are shown.')
             : linkButton('Show all', () => page.choose({ all: 1 }))),
       ]
-    : h('p.soft', 'It gets no messages.')
+    : h('p.soft', 'The device receives no messages.')
 
 /** @param {Client} it */
 function uses(it) {
@@ -189,7 +189,7 @@ function uses(it) {
     ['Queue size', it.bytes, 'queue.max_bytes', bytes],
     ['Unacknowledged messages', it.inflight, hasDefaultWindow ? 'default_inflight' : 'max_inflight', count],
     ['Subscriptions', it.subscriptions, 'max_subscriptions', count],
-    ['Not yet written to its socket', it.outbound, '', bytes],
+    ['Outbound buffer', it.outbound, '', bytes],
   ]
   return h(
     'dl.uses',
@@ -225,4 +225,4 @@ const ending = (all, page) =>
           ),
         ),
       )
-    : h('p.soft', 'No connection was refused or broke lately.')
+    : h('p.soft', 'No connections were refused or lost recently.')

@@ -26,8 +26,8 @@ const script = (text, page) =>
     'section',
     h(
       'p.soft',
-      'Copy these commands before you start, and run them on the machine that runs Myelin. They delete nothing from the history.',
+      'Copy these commands before you start, and run them on the machine that runs Myelin. They do not delete anything from the history.',
     ),
     h('pre', { tabIndex: 0 }, text),
-    copyButton(text, page, 'Copy the commands'),
+    copyButton(text, page, 'Copy commands'),
   )

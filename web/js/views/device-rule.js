@@ -76,12 +76,16 @@ function ruleDialog(it, value, page) {
         ),
         condition === 'silent'
           ? !value.usual_period &&
-            h('p.soft', { key: 'rare' }, 'It has not come regularly. Choose a time that it never exceeds.')
+            h(
+              'p.soft',
+              { key: 'rare' },
+              'This value is not updated regularly. Choose a time longer than the longest gap between updates.',
+            )
           : !earlier('silent') && silenceTick(value),
         h(
           'details',
           { key: 'filter' },
-          h('summary', 'Cover other devices too'),
+          h('summary', 'Apply to other devices too'),
           input('filter', 'Topics', { value: value.filter, required: true, input: widen }),
           h(
             'small.soft',
@@ -141,7 +145,7 @@ function silenceField(value) {
 function silenceTick(value) {
   const seconds = threePeriods(value)
   const props = { name: 'silent', value: seconds, checked: true }
-  return seconds > 0 && checkbox(`Also when no value comes for ${span(seconds)}`, props)
+  return seconds > 0 && checkbox(`Also when no value arrives for ${span(seconds)}`, props)
 }
 
 /** Turns 5,5 into 5.5. The comma in 1,000 is ambiguous, so it stays. @param {string} text */

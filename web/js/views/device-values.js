@@ -79,7 +79,7 @@ function charts(it, timeline, page) {
           cursor && numeric ? number(points.findLast(([at]) => at <= cursor)?.[1]) || '–' : value,
         ),
         series.alarm && state('failing', 'Alarm'),
-        series.raw && h('small.soft', 'Raw: its template is not understood'),
+        series.raw && h('small.soft', 'Raw value: unsupported template'),
         series.low && state('warning', 'low'),
         h('small.soft', { class: cursor && numeric ? 'covered' : '' }, ago(series.at, page.now)),
       ),
@@ -90,7 +90,7 @@ function charts(it, timeline, page) {
       history &&
         (points.length > 0 || changes.length > 0) &&
         h('m-lines', {
-          ariaLabel: `${name(label, 40)} over time${numeric ? '. The arrow keys read the values.' : ''}`,
+          ariaLabel: `${name(label, 40)} over time${numeric ? '. Use the arrow keys to read values.' : ''}`,
           data: { ...axis, lines: linesOf(points, gaps), marks: changes },
         }),
       ruleButton(it, series, page),
@@ -133,10 +133,9 @@ function charts(it, timeline, page) {
       h(
         'p.note',
         { key: 'all' },
-        linkButton('Only the main values', () => page.choose({ values: '' })),
+        linkButton('Main values only', () => page.choose({ values: '' })),
       ),
-    !values.length &&
-      h('p.note', history ? 'It has sent no value in this period.' : 'It has sent no value yet.'),
+    !values.length && h('p.note', history ? 'No values received in this period.' : 'No values received yet.'),
     !history && h('p.note', 'The broker keeps no history, so only live values appear.'),
     incomplete && h('p.note', asSentence(name(incomplete, 300))),
   ]

@@ -16,7 +16,7 @@ import { block } from './device-block.js'
 
 const forever = 4294967295
 const fewFilters = 3
-const notKept = 'Messages are not kept while it is offline.'
+const notKept = 'Messages are not queued while the device is offline.'
 
 /** How long a session outlasts its connection. @param {number} expiry in seconds */
 export const howLong = (expiry) => (expiry === forever ? 'without a time limit' : `for up to ${span(expiry)}`)
@@ -24,15 +24,15 @@ export const howLong = (expiry) => (expiry === forever ? 'without a time limit' 
 /** Which messages wait while the device is offline. @param {Device} it @param {Page} page */
 function whatWaits({ clients: [client], subscriptions, discards }, page) {
   if (!client?.session_expiry || !subscriptions.length) return notKept
-  if (discards) return 'It discards its queue when it connects.'
+  if (discards) return 'The device discards its queue when it connects.'
   /** @type {Answer<'/config'>['items'] | undefined} */
   const settings = ask(page, '/config', undefined, 'config').answer?.items
   if (!settings) return ''
   const time = howLong(client.session_expiry)
   if (settings.some(({ key, value }) => key === 'queue.qos0' && value === 'true'))
-    return `Messages wait ${time}.`
+    return `Messages are queued ${time}.`
   if (subscriptions.every(({ qos }) => !qos)) return `${notKept} Its subscriptions have QoS 0.`
-  return `Messages wait ${time}, if both the message and the subscription have QoS 1 or 2.`
+  return `Messages are queued ${time} if both the message and the subscription have QoS 1 or 2.`
 }
 
 /** @param {Device} it @param {Page} page */
@@ -59,12 +59,12 @@ export function waiting(it, page) {
     h(
       'p.note',
       filters.length > 0 && [
-        'It subscribes to ',
+        'Subscribed to ',
         filters.slice(0, fewFilters).map((filter, i) => [i > 0 && ', ', h('code.name', name(filter, 120))]),
         filters.length > fewFilters && ` and ${count(filters.length - fewFilters)} more`,
         '. ',
       ],
-      client && !filters.length && 'It subscribes to nothing. ',
+      client && !filters.length && 'No subscriptions. ',
       whatWaits(it, page),
       ' ',
       durable && page.may('operate') && linkButton('Add a topic…', () => addTopic(it, page)),
@@ -82,7 +82,7 @@ function addTopic(it, page) {
     content: () => [
       h(
         'p',
-        'Myelin subscribes for the device. Messages with QoS 1 or 2 then wait for it while it is offline.',
+        'Myelin subscribes on the device’s behalf and queues QoS 1 and 2 messages while the device is offline.',
       ),
       field(
         'Topic or filter',
@@ -90,7 +90,7 @@ function addTopic(it, page) {
       ),
       !client &&
         field(
-          'Its client ID, as it is set on the device',
+          'Client ID, as configured on the device',
           h('input.mono', { ...text, name: 'client', defaultValue: it.client_id ?? '' }),
         ),
     ],
@@ -99,7 +99,7 @@ function addTopic(it, page) {
         client_id: client?.client_id ?? String(form.get('client')),
       })
       const session = client ? {} : { create: true, user: it.name }
-      return change(page, 'The topic is added.', 'POST', path, {
+      return change(page, 'Topic added.', 'POST', path, {
         filter: form.get('filter'),
         qos: 1,
         ...session,

@@ -155,9 +155,9 @@ function listed(it, user, found, answers, page) {
           it.parent &&
           h(
             'p.soft',
-            'It connects through ',
+            'This device connects through ',
             deviceLink(page, { id: it.parent, name: it.parent_name ?? '' }),
-            ', which has the password, the permissions and the waiting messages.',
+            ', which holds the password, permissions and queued messages.',
           ),
         removal(it, page),
       ),
@@ -202,7 +202,7 @@ function problem(one, place, it, page) {
         'p.soft',
         isRefusal ? `Refused ${one.at_least ? 'at least ' : ''}${plural(times, 'time')} since ` : 'Since ',
         time(since, page.now),
-        last && last !== since && ['. Last time: ', ago(last, page.now)],
+        last && last !== since && ['. Most recent: ', ago(last, page.now)],
         '.',
       ),
     isRefusal && it.denied?.topics?.some(({ will }) => will) && allowButton(it, page),
@@ -247,23 +247,23 @@ function unlisted(user, found, answers, page) {
   const path = [toList(page)]
   if (user && !client)
     return [
-      head(title, { path, lead: 'A user from a file. Its clients are the devices.' }),
+      head(title, { path, lead: 'This user is defined in a file. Each of its clients is a device.' }),
       arrival(user.name, answers, page),
       h(
         'div.alone',
         userFacts(user, page),
-        h('p.note', 'To change this user, edit the password file or the file of rules.'),
+        h('p.note', 'To change this user, edit the password file or the ACL file.'),
         deniedTopics({ id: found.wanted, name: user.name, denied: { topics: denied?.items } }, page),
       ),
     ]
   if (found.client === undefined || !page.has('broker'))
-    return [head(title, { path }), h('p.empty', 'There is no such device.')]
+    return [head(title, { path }), h('p.empty', 'Device not found.')]
   return [
     head(title, {
       path,
       lead: client
         ? state(client.connected ? 'ok' : 'offline', client.connected ? 'Online' : 'Offline')
-        : state('offline', 'Offline, and without a session'),
+        : state('offline', 'Offline, no session'),
       actions: client && actions({ client, id: found.client }, page),
     }),
     whyThisClient(found.client, subscriptions?.items.map((it) => it.filter) ?? [], page),

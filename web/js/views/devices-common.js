@@ -15,8 +15,8 @@ const verbs = {
   role: 'have the role',
   location: 'are heard at',
   broker: 'use',
-  topic: 'publish below',
-  network: 'are in the network',
+  topic: 'publish under',
+  network: 'are on network',
   user: 'log in as',
 }
 
@@ -48,7 +48,7 @@ export function inCommon({ common, outage }, page, show) {
         when(outage, page),
         outage.traits?.length ? [': ', sentence(traits(outage))] : '.',
         ' ',
-        page.at.get('from') !== from && linkButton('Show them', () => show({ from, to })),
+        page.at.get('from') !== from && linkButton('Show devices', () => show({ from, to })),
       ),
   ]
 }
@@ -58,7 +58,7 @@ const traits = (it) =>
   (it.traits ?? []).map(({ kind, value, percent, others_percent: others }) => [
     `${percent === 100 ? 'all' : count(Math.round((percent / 100) * it.count))} ${verbs[kind] ?? kind} `,
     h('code.name', name(value, 100)),
-    others ? h('span.soft', ` (like ${count(others)} % of the others)`) : '',
+    others ? h('span.soft', ` (as do ${count(others)} % of the others)`) : '',
   ])
 
 /** @param {{ from?: string, to?: string }} it @param {Page} page */

@@ -17,8 +17,8 @@ import { column, table, tableRow } from '../parts/table.js'
  * @type {Record<string, [string, string, (it: Client, now: Date) => string]>}
  */
 const rankings = {
-  rate_in: ['Sends fastest', 'From it', (it) => rate(it.rate_in ?? 0)],
-  rate_out: ['Receives fastest', 'To it', (it) => rate(it.rate_out ?? 0)],
+  rate_in: ['Sends fastest', 'From device', (it) => rate(it.rate_in ?? 0)],
+  rate_out: ['Receives fastest', 'To device', (it) => rate(it.rate_out ?? 0)],
   inflight: ['Most unacknowledged', 'Unacknowledged', (it) => count(it.inflight)],
   bytes: ['Queue size', 'Queue size', (it) => bytes(it.bytes)],
   subscriptions: ['Most subscriptions', 'Subscriptions', (it) => count(it.subscriptions)],
@@ -52,7 +52,7 @@ export function ranking({ items, next }, page) {
       h('td.number', number(it, page.now)),
     )
   return [
-    h('p.only.soft', 'This order lists each client that is connected or has a session.'),
+    h('p.only.soft', 'This sort order lists every client that is connected or has a session.'),
     table(
       'listing ranking',
       ['Device', 'State', 'Client ID and address', column(title, 'number')],

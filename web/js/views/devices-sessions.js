@@ -23,7 +23,7 @@ export function endOldSessions(page) {
   let asked = false
   dialog({
     title: 'End old sessions',
-    action: 'End them',
+    action: 'End sessions',
     danger: true,
     content(redraw) {
       if (!asked) {
@@ -32,7 +32,7 @@ export function endOldSessions(page) {
       }
       return [
         field(
-          'Of clients that have been offline for',
+          'Clients offline for',
           select(ages, { value: age }, (value) => {
             age = value
             look(redraw)
@@ -45,10 +45,10 @@ export function endOldSessions(page) {
             ? 'Counting…'
             : gone.count
               ? [
-                  h('b', `${plural(gone.count, 'session')} with ${bytes(gone.bytes)} of waiting messages`),
+                  h('b', `${plural(gone.count, 'session')} with ${bytes(gone.bytes)} of queued messages`),
                   ' will be deleted, with their subscriptions. You cannot undo this.',
                 ]
-              : 'There are none.',
+              : 'No sessions match.',
         ),
       ]
     },

@@ -122,7 +122,7 @@ export default view({
         ? deviceTable(list, page)
         : h(
             'p.empty',
-            'No device matches. ',
+            'No devices match. ',
             linkButton('Show all', () => narrow(page, unfiltered)),
           ),
       pages(list, page),
@@ -166,10 +166,10 @@ const first = (listeners, page) =>
     ? h('div.empty', h('p', 'No device has connected yet.'), listeners && h('p', openListeners(listeners)))
     : h(
         'div.empty',
-        h('p', 'No probe has found a device here. Other locations report only missing ones.'),
+        h('p', 'No probe has found a device here. Other locations report only missing devices.'),
         h(
           'p',
-          'Probes of the kinds silence and online find devices by their topics. Add one to the file of the monitor.',
+          'Probes of kind silence or online find devices by their topics. Add one to the monitor’s configuration file.',
         ),
       )
 
@@ -254,8 +254,8 @@ function only({ items }, page) {
   const named = (text) => h('b.name', name(text, 60))
   const timed = from && to && Date.parse(from) && Date.parse(to)
   const all = [
-    parent && [' below ', named(items[0]?.parent_name ?? parent)],
-    probe && [' of the probe ', named(probe)],
+    parent && [' behind ', named(items[0]?.parent_name ?? parent)],
+    probe && [' found by probe ', named(probe)],
     role && [' with the role ', named(role)],
     timed && [' that went offline ', when({ from, to }, page)],
   ].filter(Boolean)
@@ -264,7 +264,7 @@ function only({ items }, page) {
     h(
       'p.only',
       { key: 'only' },
-      'Only those',
+      'Only devices',
       all,
       '. ',
       linkButton('Show all', () => narrow(page, unfiltered)),
@@ -299,7 +299,7 @@ function withValues({ items, total }, page) {
 function deviceTable(list, page) {
   if (!page.has('broker')) {
     const timed = list.items.some((it) => it.usual_period || it.limit)
-    const times = timed ? [column('Usually every', 'number'), column('May be silent for', 'number')] : []
+    const times = timed ? [column('Usual interval', 'number'), column('Silence limit', 'number')] : []
     return table('listing heard', ['Device', 'State', 'Topic', ...times], list.items, (it) =>
       row(it, page, [h('td.latest', topicLink(it, page)), timed && timeCells(it)]),
     )
@@ -383,7 +383,7 @@ function latest(it, more, page) {
   // Without a history, the messages of earlier connections are not known.
   const none =
     it.state === 'never' || (!it.messages && (more.day ? it.state !== 'offline' : it.state === 'refused'))
-  if (!more.latest) return none && h('span.soft', 'No message yet')
+  if (!more.latest) return none && h('span.soft', 'No messages yet')
   return valueList(more.latest.filter(isInformative), page.now)
 }
 
@@ -457,7 +457,7 @@ function fileUsers({ counts }, page) {
           ),
         ),
       ),
-      answer?.next && h('p.soft', 'Search for others.'),
+      answer?.next && h('p.soft', 'Search to find more.'),
     )
   )
 }

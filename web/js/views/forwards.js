@@ -40,7 +40,7 @@ export default view({
     return [
       tabHead(title(items, page.now), {
         lead: items.some(isBridgeOrSink)
-          ? 'A message waits on this broker until its destination has it.'
+          ? 'Messages are queued on this broker until they reach their destination.'
           : 'A bridge exchanges messages with another broker. A sink writes them to a database or a web service.',
         actions: stored && button('Add a bridge or sink', () => openForm(page), { class: 'main' }),
       }),
@@ -85,12 +85,12 @@ function title(all, now) {
 /** @type {Record<string, [State, string]>} */
 const states = {
   up: ['ok', 'Up to date'],
-  idle: ['offline', 'No message yet'],
+  idle: ['offline', 'No messages yet'],
   starting: ['offline', 'Starting'],
   waiting: ['failing', 'Waiting'],
   paused: ['maintenance', 'Paused'],
   removed: ['offline', 'Removed'],
-  elsewhere: ['warning', 'On a node that does not answer'],
+  elsewhere: ['warning', 'On an unresponsive node'],
 }
 
 /** @param {Forward} it @param {Date} now @returns {[State, string]} */
@@ -112,7 +112,7 @@ function row(it, page) {
     [
       h('b.name', name(it.name, 80)),
       h('p.small.soft.name.goes-to', destination(it), it.node && `, on ${name(it.node)}`),
-      it.file && h('p.small.soft.name', `set in ${name(it.file)}`),
+      it.file && h('p.small.soft.name', `defined in ${name(it.file)}`),
     ],
     h('td', state(shape, word)),
     h(
@@ -122,7 +122,7 @@ function row(it, page) {
     ),
     h(
       'td.amount',
-      `${count(it.forwarded)} passed on`,
+      `${count(it.forwarded)} forwarded`,
       it.received > 0 && h('p.small.soft', `${count(it.received)} received`),
     ),
     h(
@@ -133,7 +133,8 @@ function row(it, page) {
         ['idle', 'up'].includes(it.state) &&
         it.hint &&
         h('p.soft.name', name(it.hint, 400)),
-      it.state === 'removed' && h('p', 'It collects nothing. A new forward of this name gets its messages.'),
+      it.state === 'removed' &&
+        h('p', 'No new messages are queued. A new forward with this name will take over the queue.'),
       it.rejected > 0 &&
         h(
           'p',
@@ -141,7 +142,7 @@ function row(it, page) {
         ),
       Object.entries(it.drops ?? {}).map(([why, n]) =>
         onPurpose.includes(why)
-          ? h('p.soft', `${count(n)} left out: ${why.replaceAll('_', ' ')}`)
+          ? h('p.soft', `${count(n)} skipped: ${why.replaceAll('_', ' ')}`)
           : h('p', state('warning', `${count(n)} dropped: ${why.replaceAll('_', ' ')}`)),
       ),
     ),
@@ -179,16 +180,16 @@ function askToRemove({ name: forward, backlog, rejected }, page) {
     action: 'Remove',
     danger: true,
     content: () => [
-      h('p', 'It stops, and its settings are deleted. You cannot undo this.'),
+      h('p', 'The forward will be stopped and its settings deleted. You cannot undo this.'),
       backlog + rejected > 0
         ? [
             h(
               'p',
-              `Messages that wait or were rejected: ${count(backlog + rejected)}. They stay, and a new forward of this name gets them.`,
+              `Queued or rejected messages: ${count(backlog + rejected)}. They are kept, and a new forward with this name will take them over.`,
             ),
-            checkbox('Delete these messages, too', { name: 'discard' }),
+            checkbox('Also delete these messages', { name: 'discard' }),
           ]
-        : h('p', 'No message waits for it.'),
+        : h('p', 'Its queue is empty.'),
     ],
     run(values) {
       const path = address('/stored-forwards/{forward}', { forward, discard: values.has('discard') })
@@ -201,7 +202,7 @@ function askToRemove({ name: forward, backlog, rejected }, page) {
 const deleteQueue = ({ name: forward, backlog, rejected }, page) =>
   remove(page, {
     what: `the queue of ${name(forward)}`,
-    effect: `Messages that are deleted with it: ${count(backlog + rejected)}.`,
+    effect: `Messages to be deleted: ${count(backlog + rejected)}.`,
     path: address('/forwards/{forward}', { forward }),
   })
 
@@ -219,8 +220,8 @@ function overruled(stored, running, page) {
   return (
     all.length > 0 &&
     section(
-      'Stored, but not in use',
-      table('stacked', ['Forward', 'Why', h('td')], all, ({ name: forward, unused = '' }) =>
+      'Stored but not in use',
+      table('stacked', ['Forward', 'Reason', h('td')], all, ({ name: forward, unused = '' }) =>
         tableRow(
           { key: forward },
           h('b.name', name(forward)),
@@ -230,7 +231,7 @@ function overruled(stored, running, page) {
             removeButton(
               page,
               `the stored ${name(forward)}`,
-              'The forward in the file goes on.',
+              'The forward defined in the file keeps running.',
               address('/stored-forwards/{forward}', { forward }),
             ),
           ),
@@ -246,18 +247,22 @@ const rejections = (forward, { items, total }, page) =>
     `Rejected by the destination of ${name(forward)}`,
     items.length
       ? [
-          h('p', command(page, forward, 'retry', 'Send them again')),
+          h('p', command(page, forward, 'retry', 'Retry all')),
           Math.min(items.length, mostShown) < total &&
-            h('p.soft', `These are ${count(Math.min(items.length, mostShown))} of ${count(total)}.`),
-          table('stacked', ['Topic', 'Rejected', 'Why', 'Payload'], items.slice(-mostShown).reverse(), (it) =>
-            tableRow(
-              {},
-              h('span.name', name(it.topic)),
-              h('td', time(it.at, page.now)),
-              h('td.name', name(it.reason, 400)),
-              h('td', h('code.name', name(it.payload ?? `${count(it.size)} bytes`, 200))),
-            ),
+            h('p.soft', `Showing ${count(Math.min(items.length, mostShown))} of ${count(total)}.`),
+          table(
+            'stacked',
+            ['Topic', 'Rejected', 'Reason', 'Payload'],
+            items.slice(-mostShown).reverse(),
+            (it) =>
+              tableRow(
+                {},
+                h('span.name', name(it.topic)),
+                h('td', time(it.at, page.now)),
+                h('td.name', name(it.reason, 400)),
+                h('td', h('code.name', name(it.payload ?? `${count(it.size)} bytes`, 200))),
+              ),
           ),
         ]
-      : h('p.soft', 'No message is set aside.'),
+      : h('p.soft', 'The dead-letter queue is empty.'),
   )

@@ -33,7 +33,7 @@ export default view({
       tabHead(title(agents.items, silent), {
         lead:
           agents.items.length === 1 &&
-          'Run myelin monitor with --agent elsewhere to see the same services from there.',
+          'Run myelin monitor with --agent at another location to test the same services from there.',
       }),
       scrolling(
         'Probes by location',
@@ -56,11 +56,10 @@ const place = (it) => it.location || 'here'
 
 /** @param {Agent[]} all @param {Agent[]} silent */
 function title(all, silent) {
-  if (silent.length > 3)
-    return `Nothing is heard from ${count(silent.length)} of ${count(all.length)} locations`
-  if (silent.length) return `Nothing is heard from ${silent.map((it) => name(place(it), 60)).join(', ')}`
-  if (all.length === 2) return 'Both locations report'
-  return all.length === 1 ? 'Probes run at 1 location' : `All ${count(all.length)} locations report`
+  if (silent.length > 3) return `No reports from ${count(silent.length)} of ${count(all.length)} locations`
+  if (silent.length) return `No reports from ${silent.map((it) => name(place(it), 60)).join(', ')}`
+  if (all.length === 2) return 'Both locations are reporting'
+  return all.length === 1 ? 'Probes run at 1 location' : `All ${count(all.length)} locations are reporting`
 }
 
 /** @param {Place[]} places */
@@ -82,7 +81,7 @@ function facts(columns, page) {
       const long = `${age(seen, page.now)} ago`
       return it.state === 'connected' ? long : state('silent', long)
     }),
-    row('Runs that started', (it) =>
+    row('Runs started', (it) =>
       it.run_rate === undefined
         ? h('span.soft', 'not measured')
         : h('span', { class: it.run_rate < 99 ? 'warn' : '' }, percent(it.run_rate)),
@@ -98,7 +97,7 @@ function facts(columns, page) {
         return h('span', { class: Math.abs(it.offset_ms) > 1000 ? 'warn' : '', title }, text)
       }),
     columns.some((it) => it.waiting > 0) &&
-      row('Results that wait there', (it) => (it.waiting ? count(it.waiting) : '')),
+      row('Queued results', (it) => (it.waiting ? count(it.waiting) : '')),
   ]
 }
 

@@ -90,7 +90,7 @@ export function lastAttempt(last, page) {
           '. ',
           sentence(last.problem),
         )
-      : 'No device is connected.',
+      : 'No devices are connected.',
   )
 }
 

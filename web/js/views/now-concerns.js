@@ -69,8 +69,8 @@ function ofBell({ problems: [it] }, bells, page) {
   const link = isWatch ? watchLink(page, { probe: it.probe }) : ['The rule ', probeLink(page, it.probe)]
   const why = sentence({ text: it.cause })
   if (it.state === 'alert')
-    return { title: [link, ' still has an alert'], text: h('p', 'The alert said: ', why) }
-  return { title: [link, isWatch ? ' needs attention' : ' does not work'], text: h('p', why) }
+    return { title: [link, ' still has an alert'], text: h('p', 'Alert message: ', why) }
+  return { title: [link, isWatch ? ' needs attention' : ' is not working'], text: h('p', why) }
 }
 
 const devicesPerRule = 4
@@ -129,7 +129,7 @@ function wordsOf({ fault, cause, strangers, outage, problems }, page) {
 function noticed({ problems, cause }, bells, page) {
   const worst = worstDelivery(problems)
   const named = cause && !bells.has(worst.probe)
-  return h('p.small', named && ['Noticed by ', probeLink(page, worst.probe, 60), '. '], told(worst, page))
+  return h('p.small', named && ['Detected by ', probeLink(page, worst.probe, 60), '. '], told(worst, page))
 }
 
 /** @param {Page} page @param {Params} params */
@@ -164,7 +164,7 @@ function missingOne({ first }, page) {
     since: first.state === 'never' ? undefined : last,
     text: h(
       'p',
-      silent && period && `It usually sends every ${span(period)}. `,
+      silent && period && `It usually publishes every ${span(period)}. `,
       first.state === 'refused' && 'It cannot connect. ',
       !silent && cutOff(first),
       first.problem?.detail &&
@@ -218,9 +218,9 @@ const wentOffline = (outage, page) => ({
 /** What devices share, to follow "all" or "most". @type {Record<string, string>} */
 const traits = {
   attribute: 'have',
-  network: 'are in the network',
+  network: 'are on network',
   user: 'log in as',
-  topic: 'send below',
+  topic: 'publish under',
   location: 'are heard at',
   broker: 'use',
 }
@@ -282,7 +282,7 @@ const allowButton = ({ id, problem }, page) =>
  * @param {string} id
  */
 async function allow(page, id) {
-  const module = await import('../parts/allow.js').catch(() => page.say('Myelin does not answer.'))
+  const module = await import('../parts/allow.js').catch(() => page.say('Myelin is not responding.'))
   await module?.allowDenied(page, id)
 }
 

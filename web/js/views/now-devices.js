@@ -85,7 +85,7 @@ export function latestValues(listed, page) {
     others.length > 0 &&
       h(
         'p.others',
-        h('span.soft', cells.length ? 'Also online' : 'Online, without values'),
+        h('span.soft', cells.length ? 'Also online' : 'Online, no values'),
         others.map((it) => [' ', nameWithState(it, page)]),
       ),
     listed.length > 0 && !present.length && h('p.empty.soft', 'Values appear here when a device is online.'),

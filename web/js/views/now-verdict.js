@@ -26,7 +26,7 @@ export function brokerVerdict({ shown, pressing }, bells, devices) {
     outage ? `${count(outage.count)} devices went offline together.` : '',
     custom.length ? `The probe ${needAttention(custom[0], custom.length)}` : '',
   ].filter(Boolean)
-  const doubt = devices ? devices.incomplete : 'the list of devices is not available'
+  const doubt = devices ? devices.incomplete : 'the device list is unavailable'
   const warned = problems.length ? 0 : countOf(shown)
   const minor = shown.length ? 0 : devices?.findings
   const [title, ...others] = [
@@ -35,8 +35,8 @@ export function brokerVerdict({ shown, pressing }, bells, devices) {
     ...(devices?.counts.all ? census(counted(devices)) : []),
     warned ? `${plural(warned, 'needs', 'need')} attention.` : '',
     doubt ? asSentence(name(doubt, 300)) : '',
-    doubt || faulty || custom.length ? '' : 'The broker works.',
-    minor && !doubt ? `It has noted ${plural(minor, 'minor or dismissed problem')}.` : '',
+    doubt || faulty || custom.length ? '' : 'The broker is healthy.',
+    minor && !doubt ? `It has ${plural(minor, 'minor or dismissed problem')}.` : '',
   ].filter(Boolean)
   return [title, others.join(' ')]
 }
@@ -44,13 +44,15 @@ export function brokerVerdict({ shown, pressing }, bells, devices) {
 /** Counts the devices. One that is only heard may be long dead, so it is counted apart. @param {ReturnType<typeof counted>} counts */
 function census({ all, online: present, heard }) {
   const online = present - heard
-  if (all === 0) return ['No device was heard recently.']
-  if (all === 1 && heard) return ['The device is only heard.']
+  if (all === 0) return ['No devices were seen recently.']
+  if (all === 1 && heard) return ['The device was heard, but its connection state is unknown.']
   if (all === 1) return [`The device is ${online ? 'online' : 'not online'}.`]
   if (online === all) return [`All ${count(all)} devices are online.`]
   return [
     `${count(online)} of ${count(all)} devices ${online === 1 ? 'is' : 'are'} online.`,
-    heard ? `${count(heard)} ${online ? 'more ' : ''}${heard === 1 ? 'is' : 'are'} only heard.` : '',
+    heard
+      ? `${count(heard)} ${online ? 'more ' : ''}${heard === 1 ? 'was' : 'were'} heard (connection state unknown).`
+      : '',
   ]
 }
 
@@ -95,14 +97,14 @@ export function verdict(probes, problems) {
   ).length
   const warned = problems.filter(({ state }) => state === 'alert').length
   const parts = [
-    failing > 0 && `${failing} of ${plural(probes.length, 'probe')} ${failing === 1 ? 'fails' : 'fail'}`,
+    failing > 0 && `${failing} of ${plural(probes.length, 'probe')} ${failing === 1 ? 'is' : 'are'} failing`,
     locations.size > 0 && `${plural(locations.size, 'location is', 'locations are')} silent`,
-    silent > 0 && `${plural(silent, 'probe is', 'probes are')} not measured`,
+    silent > 0 && `${plural(silent, 'probe is', 'probes are')} not reporting`,
     warned > 0 && `${plural(warned, 'probe has', 'probes have')} an alert`,
   ].filter(Boolean)
   if (parts.length) return `${parts.join(', ')}.`
-  if (!probes.length) return 'Nothing is measured yet.'
-  return 'No probe fails.'
+  if (!probes.length) return 'No results yet.'
+  return 'No probes are failing.'
 }
 
 /** Locations where no probe is measured any more. @param {ProbeState[]} places */
@@ -115,10 +117,10 @@ function silentLocations(places) {
 /** @param {Probe[]} probes @param {Problem[]} problems */
 export function otherProbes(probes, problems) {
   const ok = probes.filter(({ state }) => state === 'ok').length
-  if (!probes.length) return 'No probe checks the service.'
+  if (!probes.length) return 'No probes are checking the service.'
   if (problems.length && ok < probes.length)
-    return ok > 0 && `The other ${ok === 1 ? 'probe works' : `${count(ok)} probes work`}.`
+    return ok > 0 && `The other ${ok === 1 ? 'probe is passing' : `${count(ok)} probes are passing`}.`
   const shaky = probes.filter(({ slots }) => slots.some((share) => share > 0)).length
-  const past = shaky ? `${plural(shaky, 'probe')} had failed runs` : 'No run failed'
-  return `${plural(ok, 'probe')} ${ok === 1 ? 'works' : 'work'}. ${past} in the last 24 hours.`
+  const past = shaky ? `${plural(shaky, 'probe')} had failed runs` : 'No runs failed'
+  return `${plural(ok, 'probe')} ${ok === 1 ? 'is' : 'are'} passing. ${past} in the last 24 hours.`
 }

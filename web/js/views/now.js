@@ -93,7 +93,7 @@ export default view({
               notOnline(devices, some, page),
               size === 'fleet' ? byRole(devices, page) : latestValues(some, page),
             ]
-          : h('p.soft', 'The list of devices is not available.'),
+          : h('p.soft', 'The device list is unavailable.'),
         brokerColumn(answers, probes, page),
       ),
     ]
@@ -110,10 +110,10 @@ const addDevice = (page, kind) =>
 
 /** @param {boolean} add whether the visitor can add a device @param {Page} page */
 function firstStep(add, page) {
-  if (add) return 'Add your first device. It gets its own password, and settings to paste.'
+  if (add) return 'Add your first device. You will get a password and settings to paste into it.'
   return page.has('stored_users')
     ? 'An administrator can add the first device.'
-    : 'A device appears here when it connects.'
+    : 'Devices appear here when they connect.'
 }
 
 /** @param {number} n @param {Page} page */

@@ -54,7 +54,7 @@ export function lateDevices(late, page) {
 /** @param {number} devices @param {number} silent */
 function title(devices, silent) {
   if (!silent)
-    return devices === 1 ? 'The device is in contact' : `All ${count(devices)} devices are in contact`
+    return devices === 1 ? 'The device is reporting' : `All ${count(devices)} devices are reporting`
   if (devices === 1) return 'The device is silent'
   return `${count(silent)} of ${plural(devices, 'device')} ${silent === 1 ? 'is' : 'are'} silent`
 }
@@ -63,10 +63,10 @@ function title(devices, silent) {
 const traits = {
   location: 'are heard at',
   broker: 'use',
-  topic: 'publish below',
-  network: 'are in the network',
+  topic: 'publish under',
+  network: 'are on network',
   user: 'log in as',
-  since: 'fell silent together at',
+  since: 'went silent together at',
 }
 
 /** Formats a percentage of devices as "3 of 10" or "All 10". @param {number} part percent @param {number} all */
@@ -121,8 +121,8 @@ function share(it, page) {
 const columns = [
   'Device',
   'Last heard',
-  column('Usually every', 'number roomy'),
-  column('May be silent for', 'number roomy'),
+  column('Usual interval', 'number roomy'),
+  column('Silence limit', 'number roomy'),
   column('Topic', 'roomy'),
 ]
 

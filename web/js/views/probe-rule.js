@@ -22,7 +22,7 @@ import { plainTable, tableRow } from '../parts/table.js'
 export function ruleState(problem, stored) {
   if (problem?.matching)
     return state(stateOf('alert', problem.severity), `Alert for ${plural(problem.matching, 'device')}`)
-  if (problem) return state('failing', 'Does not work')
+  if (problem) return state('failing', 'Not working')
   return stored?.status === 'no value seen yet'
     ? state('silent', 'No value seen yet')
     : state('ok', 'No alert')
@@ -45,7 +45,7 @@ export function rule(it, problem, stored, page) {
     ],
     actions: [
       page.may('operate') && linkButton('Silence…', () => silenceRule(page, it.probe)),
-      stored && removeRule(it.probe, 'It raises no more alerts, for any device.', page, leave),
+      stored && removeRule(it.probe, 'The rule will no longer raise alerts for any device.', page, leave),
     ],
   })
   if (!problem) return top

@@ -115,7 +115,7 @@ export default view({
         actions: actions(it, page),
       }),
       probeTitle(it.probe) !== name(it.probe) &&
-        h('p.soft', 'Alerts and commands call it ', h('code.name', name(it.probe)), '.'),
+        h('p.soft', 'In alerts and commands, this probe is named ', h('code.name', name(it.probe)), '.'),
       it.description && h('p.name', name(it.description, 500)),
       bad && reason({ class: 'failed', message: causeOf(bad.message), hint: bad.hint }),
       page.memory.ran?.probe === it.probe && justRan(page),
@@ -127,7 +127,7 @@ export default view({
         h(
           'div.choices',
           checkbox(
-            'Compare with the time before',
+            'Compare with previous period',
             { checked: page.at.has('compare'), change: compare },
             'choice',
           ),
@@ -234,7 +234,7 @@ function justRan({ memory, remember }) {
   const show = (/** @type {Outcome} */ it) => remember({ ran: { ...memory.ran, shown: it } })
   return h(
     'section.ran',
-    { key: 'ran', ariaLabel: 'The run that you started' },
+    { key: 'ran', ariaLabel: 'Manual run' },
     h(
       'div.bar',
       h('h2', 'Run at ', exact(at)),
@@ -277,14 +277,14 @@ const exclude = (it, page, long, limits) =>
     content: () => [
       h(
         'p',
-        `The runs of the period that you see, ${span(long / 1000)}, no longer count for the availability. You cannot undo this.`,
+        `Runs in the displayed period (${span(long / 1000)}) will no longer count towards availability. You cannot undo this.`,
       ),
-      h('p.soft', 'They stay in the history. Use this if the monitor itself caused failures.'),
+      h('p.soft', 'They remain in the history. Use this if the monitor itself caused the failures.'),
     ],
     async run() {
       const path = address('/monitor/runs', { probe: it.probe, ...limits })
       const done = await page.act('DELETE', path)
-      if (done) page.say(`${plural(done.runs, 'run')} no longer count.`)
+      if (done) page.say(`${plural(done.runs, 'run')} excluded.`)
       return done !== undefined
     },
   })
@@ -306,7 +306,7 @@ function figures(items, timed) {
       h(
         'dd',
         { class: worse ? 'warn' : '' },
-        !value ? 'not measured' : then === undefined ? ' ' : then === value ? 'as before' : `was ${then}`,
+        !value ? 'not measured' : then === undefined ? ' ' : then === value ? 'unchanged' : `was ${then}`,
       ),
     )
   const [day, dayBefore] = [of('24h', false), of('24h', true)]
@@ -322,8 +322,8 @@ function figures(items, timed) {
     }),
     timed && [
       duration('Median, 24 hours', 'p50'),
-      duration('95 of 100 within', 'p95'),
-      duration('99 of 100 within', 'p99'),
+      duration('95th percentile', 'p95'),
+      duration('99th percentile', 'p99'),
     ],
   )
 }
@@ -337,7 +337,7 @@ function figures(items, timed) {
 const gaps = (values, steps) => Array.from({ length: steps }, (_, i) => values?.[i] || undefined)
 
 /** @param {number | undefined} value */
-const timeOr = (value) => (value === undefined ? 'no time' : ms(value))
+const timeOr = (value) => (value === undefined ? 'no data' : ms(value))
 
 /**
  * @param {Probe} it
@@ -354,13 +354,13 @@ function recorder(it, all, places, past, page) {
     rows.push(durationRow(all, past), phasesRow(all), spreadRow(all))
     if (places.groups.length > 1) rows.push(placesRow(places))
   }
-  if (!rows.length) return h('p.empty', 'Nothing ran in this period.')
+  if (!rows.length) return h('p.empty', 'No runs in this period.')
   const zoomed = page.at.has('from')
   return [
     h(
       'm-sheet',
       {
-        ariaLabel: 'Charts on one axis of time. The arrow keys read them.',
+        ariaLabel: 'Charts with a shared time axis. Use the arrow keys to read values.',
         data: { from, step: all.step_ms, steps: all.steps, rows },
         zoom: (/** @type {CustomEvent} */ { detail }) => page.choose(between(detail.from, detail.to)),
         pick(/** @type {CustomEvent} */ { detail: { row, step } }) {
@@ -391,8 +391,8 @@ function recorder(it, all, places, past, page) {
     h(
       'p.soft.help',
       zoomed
-        ? linkButton('Show the whole period again', () => page.choose({ from: undefined, to: undefined }))
-        : 'Drag to enlarge a part. Click a mark to see its run.',
+        ? linkButton('Reset zoom', () => page.choose({ from: undefined, to: undefined }))
+        : 'Drag to zoom in. Click a mark to see its run.',
     ),
   ]
 }
@@ -407,7 +407,7 @@ async function openRun(probe, location, from, long, page) {
       return
     }
   }
-  page.say('The history has no run of this time any more.')
+  page.say('Runs from this time are no longer in the history.')
 }
 
 /**
@@ -453,12 +453,12 @@ function durationRow({ groups: [line], steps }, past) {
     name: 'Duration',
     size: 'high',
     label: [
-      h('b', 'Duration of a run'),
+      h('b', 'Run duration'),
       key([
         ['data', 'median'],
-        ['data s95', '95 of 100'],
-        ['data s99', '99 of 100'],
-        ...(before ? [['before', 'median before']] : []),
+        ['data s95', 'p95'],
+        ['data s99', 'p99'],
+        ...(before ? [['before', 'previous median']] : []),
       ]),
     ],
     chart: h('m-series', {
@@ -475,7 +475,7 @@ function durationRow({ groups: [line], steps }, past) {
       },
       ariaLabel: 'Median, 95th and 99th percentile of the duration',
     }),
-    read: (i) => (p95[i] === undefined ? 'no time' : `${timeOr(p50[i])}, p95 ${timeOr(p95[i])}`),
+    read: (i) => (p95[i] === undefined ? 'no data' : `${timeOr(p50[i])}, p95 ${timeOr(p95[i])}`),
   }
 }
 
@@ -508,7 +508,7 @@ function phasesRow({ groups: [line], steps }) {
     }),
     read(i) {
       const slowest = phases.reduce((a, b) => (medians[b][i] > medians[a][i] ? b : a), phases[0])
-      return medians[slowest]?.[i] ? `${slowest} ${ms(medians[slowest][i])}` : 'no time'
+      return medians[slowest]?.[i] ? `${slowest} ${ms(medians[slowest][i])}` : 'no data'
     },
   }
 }
@@ -520,7 +520,7 @@ const spreadRow = ({ groups: [line], spread_ms: limits = [] }) => ({
   label: [h('b', 'Spread'), h('small', 'stronger: more runs')],
   chart: h('m-heat', {
     data: { columns: line.spread ?? [], limits, format: ms },
-    ariaLabel: 'How many runs took how long',
+    ariaLabel: 'Distribution of run durations',
   }),
   read(i) {
     const runs = (line.spread?.[i] ?? []).reduce((sum, n) => sum + n, 0)
@@ -557,7 +557,7 @@ export function placesRow({ groups, steps }) {
     chart: h('m-series', { data: { lines, format: ms }, ariaLabel: 'Median duration at each location' }),
     read(i) {
       const values = lines.map(({ values }) => values[i]).filter((v) => v !== undefined)
-      return values.length ? `${ms(Math.min(...values))} to ${ms(Math.max(...values))}` : 'no time'
+      return values.length ? `${ms(Math.min(...values))} to ${ms(Math.max(...values))}` : 'no data'
     },
   }
 }
@@ -572,8 +572,8 @@ const key = (entries) =>
 /** @param {Answer<'/monitor/runs'>['items']} items @param {boolean} located whether to name the locations @param {Page} page */
 const lastRuns = (items, located, page) =>
   section(
-    'Last runs',
-    items.length === 0 && h('p.soft', 'It has not run yet.'),
+    'Recent runs',
+    items.length === 0 && h('p.soft', 'No runs yet.'),
     plainTable(items, (it) =>
       tableRow(
         { key: it.key },
@@ -597,7 +597,7 @@ function failures(items) {
   )
   return section(
     'Failures in 30 days',
-    classes.length === 0 && h('p.soft', 'No run failed.'),
+    classes.length === 0 && h('p.soft', 'No runs failed.'),
     plainTable(classes, ([text, runs]) =>
       tableRow(
         { key: text },
@@ -624,7 +624,7 @@ const eventStates = {
 const eventList = (items, located, page) =>
   section(
     'Events',
-    items.length === 0 && h('p.soft', 'Nothing has changed yet.'),
+    items.length === 0 && h('p.soft', 'No events yet.'),
     h(
       'ol.events',
       items.map((it) =>

@@ -77,7 +77,7 @@ function onDevices(watches, rules, problemOf, stored, page) {
   return h(
     'section.on-devices',
     { key: 'devices' },
-    h('h2', 'Watches and rules on devices'),
+    h('h2', 'Device watches and rules'),
     h('ul', missing.map(watchRow), sorted.map(ruleRow)),
     calm > 0 && h('p.soft', `${plural(calm, 'watch has', 'watches have')} no alert.`),
   )

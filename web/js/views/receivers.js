@@ -23,7 +23,7 @@ import { view } from '../view.js'
 /** For each kind: its title, an example of its address, and the name of its secret. @type {Record<string, string[]>} */
 const kinds = {
   ntfy: ['ntfy', 'https://ntfy.sh/your-topic', 'Token, if needed'],
-  telegram: ['Telegram', 'https://api.telegram.org', 'Token of the bot'],
+  telegram: ['Telegram', 'https://api.telegram.org', 'Bot token'],
   home_assistant: [
     'Home Assistant',
     'http://homeassistant.local:8123/api/services/notify/notify',
@@ -31,7 +31,7 @@ const kinds = {
   ],
   slack: ['Slack or Mattermost', 'https://hooks.slack.com/services/…'],
   email: ['E-mail', 'mail.example:587', 'Password'],
-  webhook: ['Webhook', 'https://example.org/alerts', 'Secret for the signature, if needed'],
+  webhook: ['Webhook', 'https://example.org/alerts', 'Signing secret, if needed'],
   pagerduty: ['PagerDuty', 'https://events.pagerduty.com/v2/enqueue', 'Integration key'],
   alertmanager: ['Alertmanager', 'http://alertmanager:9093'],
   mqtt: ['MQTT', 'mqtts://broker.example', 'Password'],
@@ -43,9 +43,9 @@ const services = ['pagerduty', 'telegram']
 /** Instructions for obtaining the values that the form asks for, by kind. @type {Record<string, string>} */
 const advice = {
   telegram:
-    'In Telegram, @BotFather makes a bot and gives you its token. Send the bot a message; getUpdates of the Bot API then shows the number of your chat.',
+    'In Telegram, create a bot with @BotFather to get its token. Send the bot a message, then call the Bot API’s getUpdates to find your chat ID.',
   home_assistant:
-    'End the URL in /api/services/notify/NAME, and make a token in your profile in Home Assistant. A URL that ends in /api/webhook/ID needs no token.',
+    'Use a URL that ends in /api/services/notify/NAME, and create a token in your Home Assistant profile. A URL that ends in /api/webhook/ID needs no token.',
 }
 
 export default view({
@@ -57,13 +57,13 @@ export default view({
     const all = receivers.items
     const edited = all.find((it) => it.stored && it.receiver === page.at.get('edit'))
     return [
-      tabHead(all.length ? plural(all.length, 'receiver') : 'No receiver gets the alerts', {
+      tabHead(all.length ? plural(all.length, 'receiver') : 'No receivers', {
         lead: all.length
-          ? 'A receiver is told when an alert begins and ends.'
-          : 'There is no receiver yet, so alerts appear only on this page.',
+          ? 'Receivers are notified when an alert fires or resolves.'
+          : 'Until you add a receiver, alerts appear only in the web UI.',
       }),
       all.length > 0 &&
-        table('stacked stored', ['Receiver', 'What it gets', h('td')], all, (it) => row(it, page)),
+        table('stacked stored', ['Receiver', 'Receives', h('td')], all, (it) => row(it, page)),
       section(
         edited ? h('span.name', `Edit ${name(edited.receiver)}`) : 'Add a receiver',
         testedForm(page, {
@@ -115,11 +115,11 @@ function fields(kind, page) {
         input('from', 'From', { required: true, inputMode: 'email' }),
         input('to', 'To', { required: true, inputMode: 'email' }),
       ],
-      ['email', 'mqtt'].includes(kind) && input('username', 'User name'),
+      ['email', 'mqtt'].includes(kind) && input('username', 'Username'),
       secret && secretInput('secret', secret, { required: service }),
       kind === 'telegram' &&
         input('chat', 'Chat', { required: true, placeholder: '123456789, @channel or CHAT/TOPIC' }),
-      service && input('url', 'URL, if it is not the usual one', { placeholder: example }),
+      service && input('url', 'URL, if not the default', { placeholder: example }),
       advice[kind] && h('p.wide.soft', advice[kind]),
     ),
   ]
@@ -138,8 +138,8 @@ const row = (it, page) =>
       it.unused
         ? [h('b', 'Nothing: '), name(it.unused, 300)]
         : it.rules
-          ? `Alerts of the ${it.rules.length > 1 ? 'rules' : 'rule'} ${name(it.rules.join(', '), 300)}`
-          : [h('b', 'Nothing: '), 'each rule names other receivers'],
+          ? `Alerts from ${it.rules.length > 1 ? 'rules' : 'rule'} ${name(it.rules.join(', '), 300)}`
+          : [h('b', 'Nothing: '), 'all rules use other receivers'],
     ),
     h(
       'td.number',
@@ -149,10 +149,10 @@ const row = (it, page) =>
             removeButton(
               page,
               `the receiver ${name(it.receiver)}`,
-              'It gets no further alerts.',
+              'It will no longer receive alerts.',
               address('/monitor/receivers/{receiver}', { receiver: it.receiver }),
             ),
           ]
-        : h('span.soft', 'set in the monitor’s file'),
+        : h('span.soft', 'defined in the monitor’s configuration file'),
     ),
   )

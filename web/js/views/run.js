@@ -127,7 +127,7 @@ function circumstances(run) {
     ['Kind', run.kind],
     ['MQTT', run.mqtt_version],
     ['Certificate', run.certificate_days !== undefined && `valid for ${plural(run.certificate_days, 'day')}`],
-    ['Started', run.late_ms >= 0 && run.key && `${ms(run.late_ms)} after its time`],
+    ['Started', run.late_ms >= 0 && run.key && `${ms(run.late_ms)} after the scheduled time`],
     ['Sent, received', sent !== undefined && `${bytes(sent)}, ${bytes(received ?? 0)}`],
     [
       'Availability',
@@ -135,7 +135,7 @@ function circumstances(run) {
     ],
   ]
   return section(
-    'Circumstances',
+    'Details',
     h(
       'dl.facts',
       facts
@@ -150,7 +150,7 @@ function elsewhere(run, beside, page) {
   const others = beside?.items.filter((it) => it.location !== run.location) ?? []
   if (!others.length) return undefined
   return section(
-    'Elsewhere in this minute',
+    'Other locations in the same minute',
     plainTable(others, (it) =>
       tableRow(
         { key: it.key, class: it.class === 'ok' ? '' : 'failing' },

@@ -17,13 +17,13 @@ export function anotherBrowser(fingerprint, page) {
   const valid = link && new Date(link.expires) > page.now ? link : undefined
   return section(
     'Another browser',
-    h('p.soft', 'Log a phone or another computer in as an administrator, with a link that works once.'),
+    h('p.soft', 'Use a single-use link to log in as an administrator on a phone or another computer.'),
     valid
       ? button('Hide the link', () => page.remember({ browser: undefined }))
       : button('Show a link', () => ask(page)),
     valid && offer(valid, fingerprint),
     link && !valid && h('p', { role: 'status' }, 'The link has expired.'),
-    problem && h('p.fail.name', { role: 'alert' }, `There is no link: ${problem}`),
+    problem && h('p.fail.name', { role: 'alert' }, `Could not create a link: ${problem}`),
   )
 }
 
@@ -51,11 +51,14 @@ const offer = ({ url, expires, qr }, fingerprint) =>
         : 'That login ends when your token is removed.',
     ),
     url.startsWith('http:')
-      ? h('p', state('warning', 'The page has no certificate, so others in the network can read the login.'))
+      ? h(
+          'p',
+          state('warning', 'The web UI does not use TLS, so others on the network can intercept the login.'),
+        )
       : fingerprint && [
           h(
             'p.soft',
-            'If the browser warns, accept the certificate only if it has this SHA-256 fingerprint:',
+            'If the browser shows a warning, accept the certificate only if its SHA-256 fingerprint matches:',
           ),
           h('p.name.mono.small', fingerprint),
         ],

@@ -50,7 +50,7 @@ export function inEffect(config, page) {
           'div.in-effect',
           plainTable(shown, (it) => row(it, config)),
         )
-      : h('p.soft', all ? 'No setting has such a name.' : 'You have not changed any setting.'),
+      : h('p.soft', all ? 'No settings match.' : 'You have not changed any settings.'),
   )
 }
 
@@ -71,7 +71,13 @@ function row(it, config) {
       value(it.value),
       isChanged(it) &&
         it.default && [' ', h('small.soft.name.default', `default: ${name(it.default, 1000)}`)],
-      own && h('p.small.warn', 'This node has ', value(own.value), '. That applies when all nodes have it.'),
+      own &&
+        h(
+          'p.small.warn',
+          'This node has ',
+          value(own.value),
+          '. It takes effect once all nodes have the same value.',
+        ),
     ),
   )
 }
@@ -89,9 +95,9 @@ function source({ configuration_file: file, configuration_since: since }, page) 
       : h(
           'p.soft',
           'The broker was started without a configuration file.',
-          page.may('admin') && ' A reload reads its certificates, passwords and rules again.',
+          page.may('admin') && ' A reload reads its certificates, passwords and ACL again.',
         ),
-    page.may('admin') && page.has('cluster') && h('p.soft', 'Each node has to be reloaded on its own.'),
+    page.may('admin') && page.has('cluster') && h('p.soft', 'Each node must be reloaded separately.'),
     page.may('admin') &&
       button(file ? 'Reload the file' : 'Reload', () => busy || reload(page), {
         ariaDisabled: busy ? 'true' : undefined,
@@ -151,7 +157,7 @@ function outcome(config, page) {
           h(
             'p',
             state('ok', 'Reloaded.'),
-            done.changed.length ? [' Changed: ', keys(done.changed)] : ' No setting in effect has changed.',
+            done.changed.length ? [' Changed: ', keys(done.changed)] : ' No active settings changed.',
           ),
     problem && !refused && h('p.fail.name', explain(problem)),
     config.needs_restart &&

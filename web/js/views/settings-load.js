@@ -45,7 +45,7 @@ export function load(history, page) {
     reasons.length > 0 &&
       h(
         'p.soft',
-        'Dropped since the start: ',
+        'Dropped since startup: ',
         reasons.map(([reason, n]) => `${brief(n)} ${reason.replaceAll('_', ' ')}`).join(', '),
         '.',
       ),

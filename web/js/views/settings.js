@@ -30,7 +30,7 @@ export default view({
     const browser = page.may('admin') && anotherBrowser(pageFingerprint(config, authority), page)
     if (!config || !store || !listeners)
       return [
-        head('Settings', { lead: 'This monitor has no broker. Its settings are in its file.' }),
+        head('Settings', { lead: 'This monitor has no broker. Its settings are in its configuration file.' }),
         browser,
       ]
     return h(
@@ -64,9 +64,9 @@ const fact = (label, ...value) => h('div', { key: label }, h('dt', label), h('dd
 
 /** What each durability means for a message that was acknowledged. @type {Record<string, string>} */
 const promises = {
-  fsync: 'On the disk before they are acknowledged',
-  async: 'On the disk within a second',
-  memory: 'Only in memory, until the broker stops',
+  fsync: 'Written to disk before they are acknowledged',
+  async: 'Written to disk within a second',
+  memory: 'In memory only, lost when the broker stops',
 }
 
 /** @param {Store} it @param {Page} page */
@@ -77,7 +77,7 @@ const about = (it, page) =>
       'dl.facts',
       fact('Version', `${it.version}, running for ${age(it.started, page.now)}`),
       fact('Messages', promises[it.durability] ?? it.durability),
-      it.durability !== 'memory' && fact('Folder', h('code', name(it.data, 1000))),
+      it.durability !== 'memory' && fact('Data directory', h('code', name(it.data, 1000))),
       it.durability !== 'memory' && fact('Disk', disk(it)),
       fact('Retained', `${plural(it.retained, 'message')}, ${bytes(it.retained_bytes)}`),
       it.queued > 0 && fact('Waiting', `${plural(it.queued, 'message')}, ${bytes(it.queued_bytes)}`),
@@ -88,7 +88,7 @@ const about = (it, page) =>
 function disk({ store, disk_free: free }) {
   if (store === 'full') return state('failing', 'Full')
   if (store === 'failed') return state('failing', 'Failed: restart the broker')
-  return free < 0 ? 'Works' : `${bytes(free)} free`
+  return free < 0 ? 'OK' : `${bytes(free)} free`
 }
 
 /** @param {Listener[]} all @param {Answer<'/access/authority'> | undefined} authority @param {Page} page */
@@ -122,9 +122,9 @@ const fortnight = 14 * 86_400_000
 /** @param {Date} end @param {Date} now */
 function expiry(end, now) {
   const day = end.toLocaleDateString('en-GB', { dateStyle: 'medium' })
-  if (end < now) return state('failing', `Its certificate expired on ${day}`)
-  if (end.getTime() - now.getTime() < fortnight) return state('warning', `Its certificate expires on ${day}`)
-  return `Its certificate is valid until ${day}`
+  if (end < now) return state('failing', `Certificate expired on ${day}`)
+  if (end.getTime() - now.getTime() < fortnight) return state('warning', `Certificate expires on ${day}`)
+  return `Certificate valid until ${day}`
 }
 
 /** @param {Store} store @param {Page} page */
@@ -136,7 +136,7 @@ function backup(store, page) {
     'Backup',
     h(
       'p.soft',
-      'A backup has the devices, keys, messages and history, but not the configuration file. Keep it as safe as a password.',
+      'A backup contains devices, keys, messages and history, but not the configuration file. Keep it as safe as a password.',
     ),
     button(preparing ? 'Preparing the backup…' : 'Download a backup', () => preparing || download(page), {
       ariaDisabled: preparing ? 'true' : undefined,
@@ -147,12 +147,12 @@ function backup(store, page) {
       begun &&
         h(
           'p',
-          'The browser downloads ',
+          'Downloading ',
           h('code.name', begun.file),
-          `, ${bytes(begun.bytes)} when unpacked. To restore it, unpack it, and use its folder as the data directory.`,
+          `, ${bytes(begun.bytes)} when unpacked. To restore, unpack it and use the resulting directory as the data directory.`,
         ),
     ),
-    problem && h('p.fail.name', { role: 'alert' }, `No backup was made: ${problem}`),
+    problem && h('p.fail.name', { role: 'alert' }, `Backup failed: ${problem}`),
   )
 }
 

@@ -15,7 +15,7 @@ export const addressKinds = {
   publish: 'Publish a message',
   qos: 'Loss and order of 100 messages',
   retained: 'Retained messages',
-  session: 'Messages for an absent client',
+  session: 'Messages for an offline client',
   shared: 'Shared subscriptions',
   will: 'Will messages',
 }
@@ -32,16 +32,20 @@ export default view({
     return [
       head('Test an address', {
         path: [toProbes(page)],
-        lead: 'Myelin connects from its own machine, as a client does, and shows each phase and packet. Nothing is stored.',
+        lead: 'Myelin connects as a client from its own host and shows each phase and packet. Nothing is stored.',
       }),
       page.may('operate')
         ? form(page)
-        : h('p.reason', h('b', 'Your token can only read.'), ' A test needs a token with the role operate.'),
+        : h(
+            'p.reason',
+            h('b', 'Your token is read-only.'),
+            ' Testing requires a token with the operate role.',
+          ),
       (memory.begun || memory.run) &&
         h(
           'p.outcome',
           { role: 'status', key: 'outcome' },
-          memory.begun ? 'Testing, for up to 20 s' : outcome(memory.run),
+          memory.begun ? 'Testing (up to 20 s)' : outcome(memory.run),
           memory.run && h('code.name', name(memory.run.target)),
         ),
       memory.run && runDetails(memory.run, { elapsed }),
@@ -67,9 +71,9 @@ const form = (page) =>
       'wide',
     ),
     field('What to test', select(addressKinds, { name: 'kind' })),
-    field('User name', h('input', { name: 'username', autocomplete: 'off' })),
+    field('Username', h('input', { name: 'username', autocomplete: 'off' })),
     field('Password', h('input', { name: 'password', type: 'password', autocomplete: 'new-password' })),
-    field('Topic', h('input', { name: 'topic', placeholder: 'its own', autocomplete: 'off' })),
+    field('Topic', h('input', { name: 'topic', placeholder: 'automatic', autocomplete: 'off' })),
     checkbox('Accept any certificate', { name: 'insecure' }, 'check'),
     h('button.main', { disabled: Boolean(page.memory.begun) }, 'Test'),
   )

@@ -12,9 +12,9 @@ import { view } from '../view.js'
 /** @import { Page } from '../view.js' */
 
 const roles = {
-  read: 'read: sees, but changes nothing',
-  operate: 'operate: also acts on clients',
-  admin: 'admin: may do everything',
+  read: 'read: view only',
+  operate: 'operate: view and manage clients',
+  admin: 'admin: full access',
 }
 
 export default view({
@@ -40,7 +40,7 @@ export default view({
           )
         : h(
             'p.empty',
-            'There is no token yet. A token lets a program use the API, or a person log in to this page. Devices need none.',
+            'No tokens yet. Tokens give access to the API and the web UI. Devices do not need one.',
           ),
     ]
   },
@@ -55,13 +55,13 @@ const row = (it, page) =>
     h(
       'td.number',
       !it.stored
-        ? h('span.soft', 'in the file of tokens')
+        ? h('span.soft', 'defined in the token file')
         : button(
             'Remove…',
             () =>
               remove(page, {
                 what: `the token ${name(it.name)}`,
-                effect: 'Whoever uses it loses access at once.',
+                effect: 'Anyone using it loses access immediately.',
                 path: address('/access/tokens/{name}', { name: it.name }),
                 then: () => page.memory.added?.name === it.name && page.remember({ added: undefined }),
               }),

@@ -45,7 +45,7 @@ export function lastMessages(topic, latest, page) {
   return h(
     'section.history',
     { key: 'history' },
-    h('h2', 'Last messages'),
+    h('h2', 'Recent messages'),
     h(
       'p.soft',
       open
@@ -111,7 +111,7 @@ function details(topic, it, page) {
       'p.soft',
       `${bytes(it.size)}, QoS ${it.qos}`,
       it.client_id && [', from ', namedClientLink(page, it.client_id)],
-      isCut(it) && '. This is its beginning.',
+      isCut(it) && '. Only the beginning is shown.',
     ),
     note && h('p.soft', note),
     format && payload(/** @type {Format} */ (format), value),

@@ -52,7 +52,7 @@ export function message(topic, answers, page) {
       last
         ? [about(last, page), isRetained && ', retained', live && live.rate > 0 && `, ${rate(live.rate)}`]
         : answers[`chosen ${topic}`]
-          ? 'No message is retained here, and none has come since this page was opened.'
+          ? 'This topic has no retained message, and nothing has arrived since you opened this page.'
           : '…',
     ),
     h(
@@ -64,7 +64,7 @@ export function message(topic, answers, page) {
             button('Delete retained…', () => remove(topic, page), { class: 'danger small', key: 'one' }),
           // This filter also matches the topic itself.
           answers[`below ${topic}`]?.items.length > 0 &&
-            button('Delete with all below…', () => remove(`${topic}/#`, page), {
+            button('Delete with subtopics…', () => remove(`${topic}/#`, page), {
               class: 'danger small',
               key: 'all',
             }),
@@ -101,7 +101,7 @@ function stillRetained(topic, it, page) {
     'section.retained',
     { key: 'retained' },
     h('h2', 'Retained message'),
-    h('p.soft', about(it, page), '. Each new subscriber gets this message. ', note),
+    h('p.soft', about(it, page), '. New subscribers receive this message. ', note),
     payload(chosen, value),
   )
 }
@@ -183,7 +183,7 @@ function chart(topic, answers, page) {
     const rest = others.filter((it) => it.of !== of || it.field !== field)
     if (rest.length < others.length)
       return linkButton('remove', () => keep(rest, page), { ariaLabel: `Remove ${name(of)} ${name(field)}` })
-    const title = 'Keep this line, and choose another topic'
+    const title = 'Keep this line and choose another topic'
     return others.length < 3 && linkButton('compare', () => keep(wanted, page), { title })
   }
   /** @param {number | undefined} at */
@@ -224,8 +224,8 @@ const keep = (all, page) => page.choose({ with: all.length ? JSON.stringify(all.
 function readers(list, page) {
   const all = list?.items.filter((it) => it.client_id !== '$forward/history')
   return section(
-    'Who gets it',
-    all?.length === 0 && h('p.soft', 'No client subscribes to it.'),
+    'Subscribers',
+    all?.length === 0 && h('p.soft', 'No clients subscribe to this topic.'),
     h(
       'ul.events',
       all?.map((it) =>
@@ -249,7 +249,7 @@ async function remove(filter, page) {
   /** @type {{ count: number, bytes: number, some: string[] } | undefined} */
   const gone = await page.act('DELETE', path(true))
   if (!gone) return
-  if (!gone.count) return page.say('No message is retained here.')
+  if (!gone.count) return page.say('There are no retained messages here.')
   dialog({
     title: `Delete ${plural(gone.count, 'retained message')}?`,
     action: 'Delete',
@@ -262,7 +262,7 @@ async function remove(filter, page) {
       ),
       h(
         'p',
-        `${bytes(gone.bytes)} in all. Clients that subscribe later will not get ${gone.count === 1 ? 'it' : 'them'}. You cannot undo this.`,
+        `${bytes(gone.bytes)} in total. New subscribers will not receive ${gone.count === 1 ? 'it' : 'them'}. You cannot undo this.`,
       ),
     ],
     async run() {

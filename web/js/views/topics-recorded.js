@@ -114,7 +114,7 @@ function missing({ gaps = [], incomplete }, page) {
     return h(
       'li',
       h('b', `Gap of ${span(seconds)}`),
-      ` from ${moment(new Date(from), page.now)}: ${reason}. The history lacks ${amount}, of this or other topics.`,
+      ` from ${moment(new Date(from), page.now)}: ${reason}. The history is missing ${amount} on this or other topics.`,
     )
   })
   const earlier = gaps.length - latest.length
@@ -203,7 +203,7 @@ const replay = (selection, count, page) =>
       field('Prefix', h('input.mono', { name: 'prefix', defaultValue: 'replay', required: true })),
       h(
         'p',
-        'They are published again with the prefix before their topic, 1,000 a second. None is retained.',
+        'Messages are republished under this topic prefix at 1,000 per second, without the retain flag.',
       ),
     ],
     async run(values) {

@@ -117,9 +117,9 @@ const heading = (top, encrypts, page) =>
       ),
       h(
         'span',
-        `${rate(top.items.filter(ofDevices).reduce((sum, it) => sum + it.rate, top.others_rate))}, average of ${ratePeriod(top.collected_since, page.now)}`,
+        `${rate(top.items.filter(ofDevices).reduce((sum, it) => sum + it.rate, top.others_rate))}, averaged over ${ratePeriod(top.collected_since, page.now)}`,
       ),
-      top.sampled > 1 && h('span', `estimated from one of ${count(top.sampled)} messages`),
+      top.sampled > 1 && h('span', `estimated from 1 in ${count(top.sampled)} messages`),
     ],
     actions: [
       possible && encrypts && button('Keys…', () => keys(page)),
@@ -150,7 +150,10 @@ const advice = (hasTopics) =>
     ? h('p.empty', 'Choose a topic to see its last message.')
     : h(
         'div.empty',
-        h('p', 'No message is retained, and none has come since this page was opened. This publishes one:'),
+        h(
+          'p',
+          'There are no retained messages, and nothing has arrived since you opened this page. To publish a message, run:',
+        ),
         h('pre', 'myelin ctl pub -t home/kitchen -m 21.5 --retain'),
       )
 
@@ -188,7 +191,7 @@ const aboutGrey = ({ next }) =>
   h(
     'p.soft.none.small',
     'Grey: nothing new since you opened this page.',
-    next && ' Search to find further topics.',
+    next && ' Search to find more topics.',
   )
 
 /** @param {List | undefined} live @param {Recorded | undefined} recorded @param {Page} page */
@@ -196,10 +199,10 @@ function results(live, recorded, page) {
   if (!live)
     return h(
       'p.soft.none',
-      'No answer yet. In a topic filter, + stands for one level and a final # for all below.',
+      'No results yet. In a topic filter, + matches one level and a trailing # matches all remaining levels.',
     )
   const found = withRecorded(live, recorded)
-  if (!found.items.length) return h('p.soft.none', 'No topic matches.')
+  if (!found.items.length) return h('p.soft.none', 'No topics match.')
   return h(
     'ul',
     found.items.map((it) => h('li', { key: it.topic }, row(it, it.topic, 0, false, page))),
@@ -234,7 +237,7 @@ function level(place, list, depth, answers, page) {
     }),
     more(place, list, depth, page),
     list.others_rate > 0 &&
-      h('li.soft.none', { '--depth': depth }, `Further topics: ${rate(list.others_rate)}`),
+      h('li.soft.none', { '--depth': depth }, `Other topics: ${rate(list.others_rate)}`),
   )
 }
 
@@ -246,7 +249,7 @@ const more = (place, list, depth, page) =>
     { '--depth': depth, key: 'more' },
     list.items.length < 1000
       ? linkButton('Show more', () => page.remember({ [`limit ${place}`]: list.items.length + 300 }))
-      : 'There are more. Use the filter to find them.',
+      : 'Use the filter to find more topics.',
   )
 
 /**

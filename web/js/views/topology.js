@@ -54,7 +54,7 @@ export default view({
       several(flows) &&
         h(
           'p.soft.note',
-          'A star or a plus stands for what differs between names. Open a row to see what is in it.',
+          'A * or + replaces the part that differs between names. Open a row to see its members.',
         ),
     ]
   },
@@ -80,8 +80,8 @@ function lead({ publishers, subscribers, sampled, collected_since: since }, by, 
   return [
     h('span', `${text(into)} in`),
     h('span', `${text(out)} out`),
-    h('span', `average of ${ratePeriod(since, now)}`),
-    sampled > 1 && h('span', `estimated from one of ${count(sampled)} messages`),
+    h('span', `averaged over ${ratePeriod(since, now)}`),
+    sampled > 1 && h('span', `estimated from 1 in ${count(sampled)} messages`),
   ]
 }
 
@@ -106,13 +106,13 @@ function target(column, row, page) {
   if (row.name.length > 1000) return undefined
   if (row.members === 1 && row.name)
     return column === 'topics'
-      ? { href: page.link('topics', { topic: row.name }), title: 'Show the topic' }
-      : { href: page.link('device', { name: `client:${row.name}` }), title: 'Show the device' }
+      ? { href: page.link('topics', { topic: row.name }), title: 'Show topic' }
+      : { href: page.link('device', { name: `client:${row.name}` }), title: 'Show device' }
   // The row "others" depends on the group that is open, so it cannot be expanded from within a group.
   if (!row.name && page.at.get('open')) return undefined
   return {
     href: page.link('topology', { open: column, row: row.name, ...kept(page) }),
-    title: 'Show what is in it',
+    title: 'Show members',
   }
 }
 
@@ -120,15 +120,15 @@ function target(column, row, page) {
 function nothing(flows, page) {
   const seconds = secondsSince(flows.collected_since, page.now)
   const period = ratePeriod(flows.collected_since, page.now)
-  if (page.at.get('open') && seconds >= 10) return h('p.empty', `Nothing has passed here in ${period}.`)
+  if (page.at.get('open') && seconds >= 10) return h('p.empty', `No traffic here in ${period}.`)
   return h(
     'div.empty',
     h(
       'p',
       seconds < 10
         ? 'Waiting for messages. They are counted only while this view is open.'
-        : `No message has passed in ${period}.`,
+        : `No messages in ${period}.`,
     ),
-    h('p', 'Devices appear here as soon as they send or get one.'),
+    h('p', 'Devices appear here as soon as they send or receive a message.'),
   )
 }

@@ -37,14 +37,12 @@ export default view({
   needs: () => ({}),
   draw(_, page) {
     if (!page.may('admin'))
-      return [
-        h('p.empty', 'Packets are shown to administrators only. Log in with a token of the role admin.'),
-      ]
+      return [h('p.empty', 'Only administrators can view packets. Log in with an admin token.')]
     /** @type {Watch} */
     const watch = (page.memory.watch ??= new Watch(page.draw))
     return [
       tabHead('', {
-        lead: 'What clients and broker send each other, as it happens. Passwords and tokens are hidden.',
+        lead: 'Live packets between clients and the broker. Passwords and tokens are hidden.',
       }),
       question(page, watch),
       watch.fault && h('p.reason', { role: 'alert' }, h('b', watch.fault)),
@@ -60,7 +58,7 @@ export default view({
             { role: 'status' },
             watch.running
               ? 'Waiting for the first packet.'
-              : 'Name a client or a topic, or watch everything. Nothing is recorded until you start to watch.',
+              : 'Enter a client or topic, or watch everything. Nothing is recorded until you click Watch.',
           ),
     ]
   },
@@ -105,7 +103,8 @@ class Watch {
         for (const line of lines) this.add(JSON.parse(line))
       })
       if (!running.signal.aborted)
-        this.fault = 'The stream has ended, as it does after an hour or 50 MB. Watch again to continue.'
+        this.fault =
+          'The stream has stopped. Streams are limited to one hour or 50 MB. Click Watch to continue.'
     } catch (error) {
       if (!running.signal.aborted)
         this.fault = error instanceof Error ? error.message : explain(/** @type {Problem} */ (error))
@@ -206,9 +205,9 @@ function list(watch, page) {
       'p.soft.small',
       { role: 'status' },
       `${plural(watch.count, 'packet')}`,
-      watch.missed > 0 && `, and ${count(watch.missed)} more that were too many to show`,
+      watch.missed > 0 && `, and ${count(watch.missed)} more skipped (too many to show)`,
       waiting > 0 && `; ${count(waiting)} since the pause`,
-      shown.length < watch.count && `. These are the last ${count(shown.length)}.`,
+      shown.length < watch.count && `. Showing the last ${count(shown.length)}.`,
     ),
     h(
       'ol',
@@ -261,7 +260,7 @@ function told(it) {
 function detail(it, watch) {
   return h(
     'section.detail',
-    { key: 'detail', ariaLabel: 'The chosen packet' },
+    { key: 'detail', ariaLabel: 'Selected packet' },
     h(
       'header',
       h('h2', it.type),

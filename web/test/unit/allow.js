@@ -26,11 +26,11 @@ export default {
     const form = /** @type {HTMLFormElement} */ (document.querySelector('dialog form'))
     const boxes = [...form.querySelectorAll('input')].filter((it) => it.type === 'checkbox')
     equal(boxes.length, 2)
-    equal(form.innerText.match(/80 discovery topics/g)?.length, 2)
+    equal(form.innerText.match(/80 Home Assistant discovery topics/g)?.length, 2)
     const closed = new Promise((resolve) => form.closest('dialog')?.addEventListener('close', resolve))
     boxes[0].click()
     form.requestSubmit()
-    equal(await said.promise, 'It is allowed now.')
+    equal(await said.promise, 'Access is now allowed.')
     await closed
     equal(allowed, names)
   },

@@ -52,10 +52,10 @@ const headline = (devices) => texts('h1, .lead', { devices })
 
 export default {
   'the headline counts, and those that are only heard apart'() {
-    equal(headline({ counts: counts(9, 9) }), ['All 9 devices are online.', 'The broker works.'])
+    equal(headline({ counts: counts(9, 9) }), ['All 9 devices are online.', 'The broker is healthy.'])
     equal(headline({ counts: counts(32, 32, 9) }), [
       '23 of 32 devices are online.',
-      '9 more are only heard. The broker works.',
+      '9 more were heard (connection state unknown). The broker is healthy.',
     ])
     equal(headline({ counts: counts(5, 5, 3), dormant: counts(3, 3, 3) })[0], 'All 2 devices are online.')
     equal(headline({ counts: counts(1, 0) })[0], 'The device is not online.')
@@ -82,7 +82,7 @@ export default {
     equal(headline({ counts: counts(60, 58), causes })[0], 'a and 1 more need attention.')
     /** @type {any} */
     const devices = { counts: counts(61, 58), causes }
-    equal(headline(devices), ['58 of 61 devices are online.', '2 need attention. The broker works.'])
+    equal(headline(devices), ['58 of 61 devices are online.', '2 need attention. The broker is healthy.'])
     causes.push(cause('alert', 'is missing', ['pump']))
     equal(headline(devices)[0], 'pump needs attention.')
     equal(countOf(concerns({ devices }, page.now).pressing), 1)

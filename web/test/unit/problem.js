@@ -34,7 +34,7 @@ export default {
         draw(parent, problem(broken, page))
         parent.querySelector('button')?.click()
       })
-      equal(await said, 'door works now at attic and barn.')
+      equal(await said, 'door now passes at attic and barn.')
       equal(sent, [
         'POST /api/v1/monitor/probes/door/run?location=attic',
         'POST /api/v1/monitor/probes/door/run?location=barn',
@@ -54,7 +54,11 @@ export default {
     draw(parent, problem(stale, page))
     equal(
       [...parent.querySelectorAll('.since, p:not(.small)')].map((it) => it.textContent),
-      ['since 17:50', 'No result from barn.', 'Does the monitor run there, and can it send its results?'],
+      [
+        'since 17:50',
+        'No result from barn.',
+        'Check that the monitor is running there and can send its results.',
+      ],
     )
   },
   'the row of a critical alert does not say "warning"'() {
@@ -78,7 +82,7 @@ export default {
     equal(summary('door', all.slice(0, 1)), 'door still fails at attic: no answer')
     equal(
       summary('door', all),
-      'door still fails at attic and barn: no answer. It works now at this monitor.',
+      'door still fails at attic and barn: no answer. It now passes at this monitor.',
     )
   },
 }

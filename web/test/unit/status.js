@@ -1,6 +1,6 @@
 import { equal } from './equal.js'
 
-const status = '<main class="status"><header><h1>All services work.</h1></header></main>'
+const status = '<main class="status"><header><h1>All services are operational.</h1></header></main>'
 
 export default {
   async 'the status page says when it has lost contact, and recovers'() {
@@ -28,7 +28,7 @@ export default {
       await import(new URL('../../js/status.js', import.meta.url).href)
       for (const failure of failures) {
         equal(await headlineAfter(failure), 'No contact with the server.')
-        equal(await headlineAfter(async () => new Response(status)), 'All services work.')
+        equal(await headlineAfter(async () => new Response(status)), 'All services are operational.')
       }
     } finally {
       Object.assign(globalThis, { fetch, setInterval })

@@ -85,10 +85,10 @@ export default {
     }
     equal(
       of('a attic failing', 'b attic ok', 'a barn stale', 'b barn stale'),
-      '1 of 2 probes fails, 1 location is silent.',
+      '1 of 2 probes is failing, 1 location is silent.',
     )
-    equal(of('a attic stale', 'b attic ok'), '1 probe is not measured.')
-    equal(of('a attic ok', 'b barn paused'), 'No probe fails.')
+    equal(of('a attic stale', 'b attic ok'), '1 probe is not reporting.')
+    equal(of('a attic ok', 'b barn paused'), 'No probes are failing.')
   },
   'the chart by location has the slowest one, also if most steps have no run'() {
     /** @type {any} */
