@@ -55,7 +55,7 @@ func (a Address) Test(ctx context.Context) (probe.Result, error) {
 		return probe.Result{}, &AddressError{"target: a Unix socket cannot be tested from here", such}
 	case !slices.Contains(AddressKinds(), a.Kind):
 		return probe.Result{}, &AddressError{
-			fmt.Sprintf("kind: %.100q cannot test any address", a.Kind), "use one of " + strings.Join(AddressKinds(), ", "),
+			fmt.Sprintf("kind: %.100q cannot test an arbitrary address", a.Kind), "use one of " + strings.Join(AddressKinds(), ", "),
 		}
 	}
 	c := probe.Check{Name: "test", Kind: a.Kind, Username: a.Username, Publish: a.Topic, Insecure: a.Insecure, Timeout: addressTimeout}

@@ -176,7 +176,7 @@ func Read(name string, text []byte, o Options) (*Config, error) {
 	}
 	root, faults := yamlfile.Parse(name, text, MaxFile)
 	if root == nil && faults == nil {
-		faults = fault.Faults{{Where: name, What: "the file is empty", Hint: "add a list `probes`"}}
+		faults = fault.Faults{{Where: name, What: "the file is empty", Hint: "add a `probes` list"}}
 	}
 	if root == nil {
 		return nil, faults
@@ -283,7 +283,7 @@ func (r *reader) top(n *yaml.Node) {
 	}
 	hasOtherSource := r.o.Store != nil || r.o.Host != nil
 	if len(s.Probes)+len(s.Modules) == 0 && len(r.faults) == 0 && !hasOtherSource {
-		r.fault(n, "write `probes:` and below it `- name: home` and `  target: mqtt://localhost:1883`", "there are no probes")
+		r.fault(n, "add `probes:`, followed by `- name: home` and `  target: mqtt://localhost:1883`", "there are no probes")
 	}
 	if faults := yamlfile.Repeated(r.name, &s.Defaults, len(s.Probes)); faults != nil {
 		r.faults = append(r.faults, faults...)
@@ -335,14 +335,14 @@ func (r *reader) probe(defaults, n *yaml.Node) *entry {
 		e.dropDefaultTiming(&usual)
 	}
 	if i := slices.IndexFunc(r.c.probes, func(x *entry) bool { return e.Public != "" && x.Public == e.Public }); i >= 0 {
-		r.fault(n, "choose another one", "%.100s: public: the probe %.100s has the same title", e.Name, r.c.probes[i].Name)
+		r.fault(n, "choose another title", "%.100s: public: the probe %.100s has the same title", e.Name, r.c.probes[i].Name)
 	}
 	line, twice := r.lines[e.Name]
 	switch {
 	case e.Name == "":
-		r.fault(n, "write `name: ...`: it identifies the results", "a probe has no name")
+		r.fault(n, "add `name: ...` to identify its results", "a probe has no name")
 	case twice:
-		r.fault(n, fmt.Sprintf("the first one is in line %d", line), "two probes have the name %.100q", e.Name)
+		r.fault(n, fmt.Sprintf("the first one is on line %d", line), "two probes have the name %.100q", e.Name)
 	default:
 		r.lines[e.Name] = n.Line
 	}
@@ -412,7 +412,7 @@ func (r *reader) schedule(n *yaml.Node, e *entry) schedule {
 			"%s: timeout: %v is longer than the interval, so runs would be missed", e.Name, e.Timeout)
 	}
 	if e.Jitter < 0 || e.Jitter > e.Interval/2 {
-		r.fault(n, "", "%s: jitter: the maximum is half of the interval", e.Name)
+		r.fault(n, "", "%s: jitter: the maximum is half the interval", e.Name)
 	}
 	return newSchedule(e.Name, e.Interval, nil, e.Jitter)
 }

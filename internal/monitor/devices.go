@@ -41,7 +41,7 @@ func (m *Monitor) ForgetDevice(probeName, device string) error {
 		return err
 	}
 	if err := m.saveDevicesOf(j); err != nil {
-		return fmt.Errorf("the device is forgotten, but that is not stored yet: %w", err)
+		return fmt.Errorf("the device was forgotten, but the change is not saved yet: %w", err)
 	}
 	return nil
 }

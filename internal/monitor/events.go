@@ -28,7 +28,7 @@ func (m *Monitor) setLast(p *Place, r *probe.Result) {
 	case before == nil:
 		e.Text = "the first run succeeded"
 	default:
-		e.Text = fmt.Sprintf("it succeeds again after %v", r.Scheduled.Sub(since).Round(time.Second))
+		e.Text = fmt.Sprintf("recovered after %v", r.Scheduled.Sub(since).Round(time.Second))
 	}
 	if r.Excluded == series.Maintenance {
 		e.Text += " (during maintenance)"

@@ -57,13 +57,13 @@ func (r *reader) module(n *yaml.Node) {
 	}
 	switch _, twice := r.c.modules[m.Name]; {
 	case m.Name == "":
-		r.fault(n, "write `name: ...`: it is used in /probe?module=...", "a module has no name")
+		r.fault(n, "add `name: ...`, which is used in /probe?module=...", "a module has no name")
 	case twice:
 		r.fault(n, "", "two modules have the name %.100q", m.Name)
 	case m.IsRule():
 		r.fault(n, "list it under `probes`", "the module %.100q cannot have the kind value, which listens between its runs", m.Name)
 	case m.Kind == "silence" && m.Listen <= 0:
-		r.fault(n, "for example `listen: 10s`", "the module %.100q needs `listen`, the time that each run listens to devices", m.Name)
+		r.fault(n, "for example `listen: 10s`", "the module %.100q needs `listen`, how long each run listens for devices", m.Name)
 	}
 	targets := m.Targets
 	if len(targets) == 0 {

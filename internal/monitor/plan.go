@@ -179,7 +179,7 @@ func (r *reader) rule(n *yaml.Node, x *alert.Rule, p *alert.Plan) {
 	}
 	for _, to := range x.To {
 		if !slices.Contains(r.notifiers, to) {
-			r.fault(n, fault.Suggest(to, r.notifiers, "the section `notify` defines the receivers"),
+			r.fault(n, fault.Suggest(to, r.notifiers, "receivers are defined in the `notify` section"),
 				"%s: to: there is no receiver %.100q", x.Name, to)
 		}
 	}
@@ -200,7 +200,7 @@ func (r *reader) notifier(n *yaml.Node, usual alert.Grouping, to map[string]aler
 	kinds := notifierKinds()
 	names := slices.Sorted(maps.Keys(kinds))
 	if n.Kind != yaml.MappingNode {
-		r.fault(n, "write `- name: ops` and below it for example `  slack: {url: {env: SLACK_URL}}`", "notify: expected keys with values")
+		r.fault(n, "add `- name: ops`, followed by, for example, `  slack: {url: {env: SLACK_URL}}`", "notify: expected keys with values")
 		return
 	}
 	x := struct {
@@ -235,7 +235,7 @@ func (r *reader) notifier(n *yaml.Node, usual alert.Grouping, to map[string]aler
 	_, twice := to[x.Name]
 	switch {
 	case x.Name == "":
-		r.fault(n, "write `name: ...`: alerts refer to it with `to`", "notify: a receiver has no name")
+		r.fault(n, "add `name: ...` so that alerts can refer to it with `to`", "notify: a receiver has no name")
 	case made == nil:
 		r.fault(n, "add one of "+strings.Join(names, ", "), "notify: the kind of the receiver %.100q is missing", x.Name)
 	case twice:

@@ -41,7 +41,7 @@ func TestFaultsOfAlerts(t *testing.T) {
 		"alerts:\n  - {name: x, when: '!ok', unless: [x]}": `6: x: unless: ` +
 			`there is no other alert "x"`,
 		"silences:\n  - {probes: [a]}": `6: silences: ` +
-			`a silence needs an end: set until`,
+			`a silence needs an end time: set until`,
 		"silences:\n  - {probe: a, until: 2026-12-20T08:00:00Z}": `6: unknown key "probe"`,
 		"silences:\n" +
 			"  - {probes: [b], until: 2026-12-20T08:00:00Z}": `6: silences: there is no probe named "b"`,

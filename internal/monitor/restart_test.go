@@ -145,7 +145,7 @@ func TestRestart(t *testing.T) {
 			`alert firing at "cellar": heater (down): no CONNACK`,
 			`delivery delivered at "cellar": firing: heater (down): no CONNACK`,
 			`probe failing at "attic": refused in phase dns: `,
-			`probe ok at "cellar": it succeeds again after 1h5m0s`,
+			`probe ok at "cellar": recovered after 1h5m0s`,
 			`alert resolved at "cellar": heater (down), after 1h5m0s`,
 			`delivery delivered at "cellar": resolved: heater (down), after 1h5m0s`,
 			`silence began at "": probes heater; until 2000-01-01 02:11:00 UTC: new pipes`,

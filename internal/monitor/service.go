@@ -141,7 +141,7 @@ func openResults(c *Config, log *slog.Logger) (*series.Store, error) {
 		Logger:  log,
 	})
 	if errors.Is(err, series.ErrInUse) {
-		err = fault.WithHint(err, "stop it, or choose another folder with `data` in the file")
+		err = fault.WithHint(err, "stop it, or set `data` in the file to another directory")
 	}
 	return h, err
 }

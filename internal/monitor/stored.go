@@ -139,7 +139,7 @@ func (c *Config) storedProbe(p StoredProbe, own Broker) (*entry, error) {
 	}
 	if p.Target == "" {
 		if own.Target == "" {
-			return nil, fault.New("target: each listener of this broker needs a login or a certificate", "give its address and a login")
+			return nil, fault.New("target: every listener of this broker needs a login or a certificate", "set an address and a login")
 		}
 		p.Target = own.Target
 		p.Insecure = true
@@ -229,7 +229,7 @@ func (c *Config) receiver(x Receiver) (alert.Route, error) {
 	case "email":
 		kind = alert.Email{Server: x.URL, From: x.From, To: x.To, Username: x.Username, Password: password}
 		if strings.ContainsAny(x.URL, "@/") {
-			err = errors.New("url: write only host:port, such as mail.example:587")
+			err = errors.New("url: use only host:port, such as mail.example:587")
 		}
 	case "mqtt":
 		kind = alert.MQTT{URL: x.URL, Username: x.Username, Password: password}
@@ -253,10 +253,10 @@ func (c *Config) checkStored(name string) error {
 	odd := func(r rune) bool { return !unicode.IsPrint(r) || r == '*' } // in rules, * stands for any text
 	switch {
 	case c.Hub != nil:
-		return fault.New("this monitor is an agent, and its hub sends the alerts", "write it into the monitor's file")
+		return fault.New("this monitor is an agent, so its hub sends the alerts", "add it to the monitor's file")
 	case name == "" || name != strings.TrimSpace(name) || utf8.RuneCountInString(name) > maxName || strings.ContainsFunc(name, odd):
-		return fault.New("name: "+fault.Quote(name)+" is not possible",
-			fmt.Sprintf("use 1 to %d printable characters, without * and without spaces at the ends", maxName))
+		return fault.New("name: "+fault.Quote(name)+" is not allowed",
+			fmt.Sprintf("use 1 to %d printable characters, with no * and no leading or trailing spaces", maxName))
 	}
 	return nil
 }

@@ -282,7 +282,7 @@ func TestWrongRulesAreRefused(t *testing.T) {
 		"kind: value, subscribe: a, is: 1, severity: high":      "unknown severity",
 		"kind: value, subscribe: a, is: 1, interval: 1m":        "runs at least every 10s",
 		"kind: value, subscribe: a, is: 1, field: '*'":          "requires `is: alarm`",
-		"kind: value, subscribe: a, is: 1, field: 'DS*'":        "has no wildcards",
+		"kind: value, subscribe: a, is: 1, field: 'DS*'":        "does not support wildcards",
 		"kind: value, subscribe: a, is: 1, publish: b":          "does not apply to the kind value",
 		"kind: silence, subscribe: a, silent: 1m, field: Power": "requires the kind value",
 	} {

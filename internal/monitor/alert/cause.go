@@ -69,14 +69,14 @@ var (
 func (r *Rule) hint(m *Message) string {
 	switch {
 	case m.State == Unmeasured || namesSilence.MatchString(r.When):
-		return "is the monitor or agent at this location running, and does it reach the hub? `myelin ctl probe agents` on " +
-			"the hub lists the agents"
+		return "check that the monitor or agent at this location is running and can reach the hub; to list the agents, " +
+			"run `myelin ctl probe agents` on the hub"
 	case m.Last != nil && len(m.Last.Silent) > 0 && m.Last.Hint == "":
-		return "do these devices have power and network, and does the server accept them? check the server's log"
+		return "check that these devices have power and a network connection, and look for refused connections in the server's log"
 	case m.Last != nil && m.Last.Class != probe.OK:
 		return m.Last.Hint
 	case namesCertificate.MatchString(r.When):
-		return "renew the certificate, and reload it on the server"
+		return "renew the certificate and reload it on the server"
 	}
 	return ""
 }
@@ -86,14 +86,14 @@ func (r *Rule) hint(m *Message) string {
 func (r *Rule) cause(now time.Time, s *subject, noted *cause) string {
 	if namesCertificate.MatchString(r.When) {
 		if x := s.last(hasCertificate); x != nil {
-			word := "ends"
+			word := "expires"
 			if x.CertificateEnd.Before(now) {
-				word = "ended"
+				word = "expired"
 			}
 			noted.at(x.Location)
 			whose := x.Target
 			if x.CertificateAuthority != "" {
-				whose = fmt.Sprintf("the authority %s in the chain of %s", x.CertificateAuthority, x.Target)
+				whose = fmt.Sprintf("the CA %s in the chain of %s", x.CertificateAuthority, x.Target)
 			}
 			noted.note("the certificate of %s %s on %s", whose, word, x.CertificateEnd.UTC().Format(inUTC))
 		}

@@ -90,7 +90,7 @@ func TestCertificateAlert(t *testing.T) {
 			w.observeRun(func(r *probe.Result) { r.CertificateEnd = end })
 			time.Sleep(groupWait)
 			got := x.take()
-			wants(t, "at first", got, "WARNING: p (certificate)", "cause: the certificate of mqtts://localhost ends on "+end.UTC().
+			wants(t, "at first", got, "WARNING: p (certificate)", "cause: the certificate of mqtts://localhost expires on "+end.UTC().
 				Format(time.DateTime))
 			if strings.Contains(got, "refused") {
 				t.Errorf("it quotes a run that has nothing to do with it:\n%s", got)
@@ -106,7 +106,7 @@ func TestCertificateAlert(t *testing.T) {
 				r.CertificateAuthority = "Home CA"
 			})
 			time.Sleep(groupWait)
-			wants(t, "with an old authority", x.take(), "the certificate of the authority Home CA in the chain of mqtts://localhost ends")
+			wants(t, "with an old authority", x.take(), "the certificate of the CA Home CA in the chain of mqtts://localhost expires")
 		})
 }
 
@@ -247,13 +247,13 @@ func TestHowLongItLasted(t *testing.T) {
 			}
 			wants(t, "at first", x.take(), "CRITICAL: p (down): connection refused\n", "\nsince "+at(0)+"\n",
 				"\ncause: connection refused (2 of the last 3 runs failed at attic)\n",
-				"\nserver: mqtts://localhost, seen from attic; it works from cellar\n", "\ntry: does it run?\n")
+				"\nserver: mqtts://localhost, seen from attic; working from cellar\n", "\ntry: does it run?\n")
 			for range 20 {
 				w.observeRun(func(r *probe.Result) { r.Location = "attic" })
 				time.Sleep(time.Minute)
 			}
 			wants(t, "at the end", x.take(), "RESOLVED: p (down), after 2m0s\n",
-				"\nit lasted 2m0s, from "+at(0)+" to "+at(2)+"\n", "\nit was: connection refused (2 of")
+				"\nlasted 2m0s, from "+at(0)+" to "+at(2)+"\n", "\ncause was: connection refused (2 of")
 		})
 }
 

@@ -132,7 +132,7 @@ func TestEventOfARemovedLocation(t *testing.T) {
 		w.e.SetPlan(w.plan)
 		time.Sleep(time.Minute)
 		d.expect(t, "without the location",
-			"alert removed|down|a1|cellar|ops|a1 (down); it lasted 1m0s",
+			"alert removed|down|a1|cellar|ops|a1 (down); lasted 1m0s",
 			"delivery delivered|down|a1|cellar|ops|removed: a1 (down)")
 	})
 }

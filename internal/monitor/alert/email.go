@@ -183,7 +183,7 @@ type loginAuth struct{ answers []string }
 
 func (a *loginAuth) Start(s *smtp.ServerInfo) (string, []byte, error) {
 	if !s.TLS {
-		return "", nil, errors.New("the server does not offer TLS, without which the password is not sent")
+		return "", nil, errors.New("the server does not offer TLS, which is required to send the password")
 	}
 	return "LOGIN", nil, nil
 }
@@ -193,7 +193,7 @@ func (a *loginAuth) Next(_ []byte, more bool) ([]byte, error) {
 		return nil, nil
 	}
 	if len(a.answers) == 0 {
-		return nil, errors.New("the server asks for more than user name and password")
+		return nil, errors.New("the server asks for more than a user name and password")
 	}
 	answer := a.answers[0]
 	a.answers = a.answers[1:]

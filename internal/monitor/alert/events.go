@@ -29,13 +29,13 @@ func (e *Engine) noteAlert(m *Message) {
 		return
 	case m.over():
 		if m.Finding == nil {
-			add(took, "it lasted %s", took)
+			add(took, "lasted %s", took)
 		}
 		e.o.Note(x)
 		return
 	case m.State == Firing && m.SeverityBefore != "":
 		x.State = Changed
-		x.Text += "; it was a " + m.SeverityBefore + " before"
+		x.Text += "; previous severity: " + m.SeverityBefore
 	}
 	add(m.Cause, "%s", m.Cause)
 	if r := m.Last; r != nil && r.Class != probe.OK {
@@ -94,7 +94,7 @@ func (e *Engine) expire(now time.Time) {
 		if now.Before(s.Until) {
 			return false
 		}
-		e.o.noteSilence(s.Until, series.SilenceEnded, &s, "", "it has expired")
+		e.o.noteSilence(s.Until, series.SilenceEnded, &s, "", "expired")
 		return true
 	}
 	e.silences = slices.DeleteFunc(e.silences, ended)
@@ -109,7 +109,7 @@ func (e *Engine) configure(now time.Time, silences []Silence) {
 	}
 	for _, s := range e.configured {
 		if !among(silences, s) {
-			e.o.noteSilence(now, series.SilenceEnded, &s, "", "it was removed from the configuration")
+			e.o.noteSilence(now, series.SilenceEnded, &s, "", "removed from the configuration")
 		}
 	}
 	var standing []Silence

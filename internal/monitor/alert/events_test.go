@@ -77,7 +77,7 @@ func TestEventsOfAlerts(t *testing.T) {
 		w.e.SetPlan(w.plan)
 		time.Sleep(time.Minute)
 		d.expect(t, "without the rule and the receiver",
-			"alert removed|down|b1|cellar|ops|b1 (down); it lasted 1m0s",
+			"alert removed|down|b1|cellar|ops|b1 (down); lasted 1m0s",
 			"delivery given up|down|b1|cellar|ops|removed: b1 (down): the line is down")
 	})
 }
@@ -114,15 +114,15 @@ func TestEventsOfSilences(t *testing.T) {
 		d.expect(t, "at runtime",
 			"silence began||b*||bea|probes b*; label house=b; until 2000-01-01 02:00:00 UTC: new pipes",
 			"silence began||a1||bea|probes a1; until 2000-01-01 02:00:00 UTC",
-			"silence ended||b*||ann|probes b*; label house=b; it was ended early: new pipes")
+			"silence ended||b*||ann|probes b*; label house=b; ended early: new pipes")
 		time.Sleep(61 * time.Minute)
-		d.expect(t, "after an hour", "silence ended|down||||alerts down; it has expired: the new line")
+		d.expect(t, "after an hour", "silence ended|down||||alerts down; expired: the new line")
 		w.stop()
 		time.Sleep(5 * time.Hour)
 		w.start()
-		d.expect(t, "after a restart", "silence ended||a1|||probes a1; it has expired")
+		d.expect(t, "after a restart", "silence ended||a1|||probes a1; expired")
 		w.plan.Silences = nil
 		w.e.SetPlan(w.plan)
-		d.expect(t, "after a reload", "silence ended|||||probes a1, a2; it was removed from the configuration")
+		d.expect(t, "after a reload", "silence ended|||||probes a1, a2; removed from the configuration")
 	})
 }

@@ -241,7 +241,7 @@ func (s *subject) facts(past PastFigures, why *cause) *Facts {
 			places := s.locations(func(all []probe.Result) bool { return s.measured(all) && failed(all, n, probe.OK) >= k })
 			if len(places) > 0 {
 				why.places = append(why.places, places...)
-				why.note("it fails at %s", strings.Join(places, ", "))
+				why.note("failing at %s", strings.Join(places, ", "))
 			}
 			return len(places)
 		},
@@ -265,14 +265,14 @@ func (s *subject) facts(past PastFigures, why *cause) *Facts {
 		},
 		Availability: func(d time.Duration) float64 {
 			if _, adjusted, ok := window(d).Availability(); ok {
-				why.note("the availability in the last %v is %.4g %%", d, 100*adjusted)
+				why.note("availability over the last %v is %.4g %%", d, 100*adjusted)
 				return 100 * adjusted
 			}
 			return 100
 		},
 		Percentile: func(p float64, phase string, d time.Duration) time.Duration {
 			took := window(d).Phases[phaseOf(phase)].Duration(p / 100)
-			why.note("%s took up to %s in %g %% of the runs of the last %s", named(phase), short(took), p, inWords(d))
+			why.note("%s took up to %s in %g %% of runs in the last %s", named(phase), short(took), p, inWords(d))
 			return took
 		},
 		Mean: func(phase string, d time.Duration) time.Duration {
@@ -315,7 +315,7 @@ func (s *subject) silence(why *cause) time.Duration {
 			where = place
 		}
 	}
-	why.note("nothing has run%s for %v", why.at(where), longest.Round(time.Second))
+	why.note("no probe has run%s for %v", why.at(where), longest.Round(time.Second))
 	return longest
 }
 

@@ -72,7 +72,7 @@ func post(ctx context.Context, to, kind string, body []byte, header map[string]s
 	case errors.Is(err, poster.ErrURL):
 		return Permanent(err)
 	case err != nil && discreet && strings.Contains(err.Error(), "malformed"): // net/http quotes the answer
-		return fmt.Errorf("post to %s: the answer is not HTTP", a.Host)
+		return fmt.Errorf("post to %s: the response is not HTTP", a.Host)
 	case err != nil:
 		return fmt.Errorf("post to %s: %w", a.Host, err)
 	case a.OK():

@@ -113,7 +113,7 @@ func (m *Message) watchItem(now time.Time) *item {
 	if m.over() {
 		again := " online again"
 		if a.State == probe.DeviceSilent {
-			again = " heard again"
+			again = " sending again"
 		}
 		lasted := fmt.Sprintf("It was %s for %s.", a.State, roughly(m.ended().Sub(a.Since)))
 		return m.newItem(rankEnded, a.Device, " is"+again, " are"+again, lasted)
@@ -189,16 +189,16 @@ func (m *Message) endItem(x probe.Match, now time.Time) *item {
 	if i := indexOfValue(m.Ended, x); i >= 0 {
 		end = m.Ended[i]
 	}
-	when := "It began at " + clockTime(x.Since, now) + "."
+	when := "Started at " + clockTime(x.Since, now) + "."
 	why := sentence(end.Words)
 	switch {
 	case end.Recovered():
-		when = fmt.Sprintf("It lasted %s, until %s.", roughly(end.Until.Sub(x.Since)), clockTime(end.Until, now))
+		when = fmt.Sprintf("Lasted %s, until %s.", roughly(end.Until.Sub(x.Since)), clockTime(end.Until, now))
 		why = ""
 	case m.State == Removed:
-		why = "The rule was removed: there will be no message when the problem ends."
+		why = "The rule was removed, so you will not be notified when the problem is resolved."
 	case m.State == Unmeasured:
-		why = "The rule no longer runs: it is unknown whether the problem still exists."
+		why = "The rule is no longer running, so the problem may still exist."
 	}
 	was := ""
 	if x.Until.IsZero() { // otherwise its words describe the end

@@ -150,7 +150,7 @@ func (a ProbeObjective) spending(x slo.Burning, b slo.Budget) string {
 	if a.Within > 0 {
 		good = fmt.Sprintf("complete %v within %v", a.Phase, a.Within)
 	}
-	return fmt.Sprintf("%s in the last %s, and %s (objective: %g %% of the runs %s)", spent, inWords(x.Within), left, a.Goal, good)
+	return fmt.Sprintf("%s in the last %s, and %s (objective: %g %% of runs %s)", spent, inWords(x.Within), left, a.Goal, good)
 }
 
 // inWords formats a duration for people: 30 days, 6 hours.

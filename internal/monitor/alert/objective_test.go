@@ -27,17 +27,17 @@ func TestObjectiveOverHistory(t *testing.T) {
 		{
 			name: "an outage in an old history", minutes: 180, failed: 10, wantLeft: 76.9, wantSeverity: slo.Critical,
 			wantCause: "23 % of the error budget for 30 days was spent in the last hour, and 77 % is left " +
-				"(objective: 99.9 % of the runs succeed)",
+				"(objective: 99.9 % of runs succeed)",
 		},
 		{
 			name: "an outage in a young history", minutes: 12, failed: 12, wantLeft: 72.2, wantSeverity: slo.Critical,
 			wantCause: "28 % of the error budget for 30 days was spent in the last hour, and 72 % is left " +
-				"(objective: 99.9 % of the runs succeed)",
+				"(objective: 99.9 % of runs succeed)",
 		},
 		{
 			name: "an outage that takes more than the budget", minutes: 180, failed: 58, wantLeft: -34.3, wantSeverity: slo.Critical,
 			wantCause: "1.3 times the error budget for 30 days was spent in the last hour, and nothing is " +
-				"left (objective: 99.9 % of the runs succeed)",
+				"left (objective: 99.9 % of runs succeed)",
 		},
 	} {
 		t.Run(x.name, func(t *testing.T) {

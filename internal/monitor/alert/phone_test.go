@@ -88,14 +88,14 @@ func TestWordsForAPhone(t *testing.T) {
 		},
 		{[]Message{aboutWatch(Resolved, zigbee)}, "zigbee is online again", "It was offline for 21 min."},
 		{[]Message{aboutWatch(Resolved, zigbee), again}, "zigbee is offline", "Since 07:39 CET."},
-		{[]Message{repeated, calm}, "hall no longer reports smoke", "It lasted 6 min, until 07:55 CET."},
+		{[]Message{repeated, calm}, "hall no longer reports smoke", "Lasted 6 min, until 07:55 CET."},
 		{
 			[]Message{moved, withEnd(aboutValues(Resolved, status), event, "smoke:0.alarm is false")},
-			"attic no longer reports smoke", "It lasted 6 min, until 07:55 CET.",
+			"attic no longer reports smoke", "Lasted 6 min, until 07:55 CET.",
 		},
-		{append(deadPlugs(1), smoke, calm), "hall reported smoke", "It lasted 6 min, until 07:55 CET.\nAlso, plug-0 is offline."},
+		{append(deadPlugs(1), smoke, calm), "hall reported smoke", "Lasted 6 min, until 07:55 CET.\nAlso, plug-0 is offline."},
 		{[]Message{smoke, aboutValues(Changed, cellar)}, "cellar reports a leak", "Since 07:49 CET.\nAlso, hall reported smoke."},
-		{[]Message{withEnd(calm, hall, "it was forgotten")}, "hall may still report smoke", "It began at 07:49 CET.\nIt was forgotten."},
+		{[]Message{withEnd(calm, hall, "it was forgotten")}, "hall may still report smoke", "Started at 07:49 CET.\nIt was forgotten."},
 		{
 			[]Message{aboutValues(Firing, hall, cellar, alarm("attic", "smoke"))}, "hall and 1 more report smoke",
 			"Since 07:49 CET.\n2 devices report smoke: hall, attic.\nAlso, cellar reports a leak.",

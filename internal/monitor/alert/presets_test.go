@@ -99,7 +99,7 @@ func TestTelegramErrors(t *testing.T) {
 		final        bool
 	}{
 		{429, `{"ok":false,"error_code":429,"parameters":{"retry_after":7}}`, "429 Too Many Requests", 7 * time.Second, false},
-		{401, `{"ok":false}`, "check the token of the bot", 0, true},
+		{401, `{"ok":false}`, "check the bot token", 0, true},
 		{400, `{"ok":false,"description":"Bad Request: chat not found"}`, "check the chat", 0, true},
 		{400, `{"error_code":400,"description":"Bad Request: message thread not found"}`, "(message thread not found)", 0, true},
 		{403, `{"error_code":403,"description":"PATH"}`, "(/bot12:.../sendMessage)", 0, true},

@@ -179,7 +179,7 @@ func TestMissedOutage(t *testing.T) {
 		}
 		outage()
 		got := back()
-		wants(t, "one outage", got, "MISSED AND RESOLVED: p (down), after 5m0s\n", "it began and ended before")
+		wants(t, "one outage", got, "MISSED AND RESOLVED: p (down), after 5m0s\n", "it fired and ended before")
 		if strings.Contains(got, "CRITICAL") {
 			t.Errorf("it is over, but: %s", got)
 		}

@@ -61,7 +61,7 @@ func (r *Rule) Compile() error {
 		faults = append(faults, fault.Fault{Where: field, What: fmt.Sprintf(what, args...), Hint: hint})
 	}
 	if r.Name == "" {
-		bad("name", "", "the name of the alert is missing")
+		bad("name", "", "the alert has no name")
 	}
 	r.Severity = cmp.Or(r.Severity, slo.Critical.String())
 	if r.Severity != slo.Critical.String() && r.Severity != slo.Warning.String() {

@@ -214,7 +214,7 @@ func (s *senders) enqueue(m Message) {
 func (s *senders) queue(x *sender, m Message) {
 	x.expect(&m)
 	if !x.hasRoom(len(m.hazards()) > 0) {
-		s.drop(x.name, "too many messages are waiting", m)
+		s.drop(x.name, "too many messages are queued", m)
 		x.lost(m, time.Now()) // it follows when there is room
 		return
 	}
@@ -268,7 +268,7 @@ func (s *senders) drop(name, why string, ms ...Message) {
 // dropGroups drops the undelivered messages in the given groups of a removed receiver; mu is held.
 func (s *senders) dropGroups(x *sender, keys []string) {
 	for _, key := range keys {
-		s.drop(x.name, "the receiver was removed before it was delivered", x.groups[key].news...)
+		s.drop(x.name, "the receiver was removed before delivery", x.groups[key].news...)
 	}
 }
 

@@ -12,7 +12,7 @@ func SendTest(ctx context.Context, w Notifier) error {
 	defer cancel()
 	now := time.Now()
 	m := Message{
-		State: Firing, At: now, Summary: "this is a test of the receiver, there is no problem",
+		State: Firing, At: now, Summary: "this is a test notification; no action is needed",
 		Alert: Alert{Key: Key{Rule: "test", Probe: "monitor"}, Severity: "warning", Since: now, Fired: now, Told: now},
 	}
 	if err := w.Send(ctx, []Message{m}); err != nil {

@@ -29,7 +29,7 @@ type Silence struct {
 // Check validates the silence. It rejects a silence that matches no alert or probe in p, which is probably a mistake.
 func (s *Silence) Check(p *Plan) error {
 	if s.Until.IsZero() {
-		return errors.New("a silence needs an end: set until")
+		return errors.New("a silence needs an end time: set until")
 	}
 	for _, x := range []struct {
 		what            string
@@ -96,7 +96,7 @@ func (e *Engine) EndSilence(id int, who string) (s Silence, err error) {
 	}
 	s = e.silences[i]
 	e.silences = slices.Delete(e.silences, i, i+1)
-	e.o.noteSilence(time.Now(), series.SilenceEnded, &s, who, "it was ended early")
+	e.o.noteSilence(time.Now(), series.SilenceEnded, &s, who, "ended early")
 	e.mu.Unlock()
 	return s, e.save()
 }

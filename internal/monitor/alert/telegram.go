@@ -46,7 +46,7 @@ func (t Telegram) Open(p secret.Place) (Notifier, error) {
 	case !botToken.MatchString(t.Token.Text):
 		return nil, errors.New("token: use the token that @BotFather gave you, such as 123456:ABC-def")
 	case !chatID.MatchString(t.Chat):
-		return nil, errors.New("chat: use the number of the chat, such as -1001234567, or the @name of a channel; add /7 for its topic 7")
+		return nil, errors.New("chat: use the chat ID, such as -1001234567, or the @name of a channel; append /7 for topic 7")
 	}
 	return &t, resolveURL(p, &secret.Value{Text: t.URL})
 }
@@ -117,7 +117,7 @@ func explainTelegram(err error) error {
 	answer, _ := errors.AsType[rejection](err)
 	switch answer.code {
 	case http.StatusUnauthorized, http.StatusNotFound:
-		return fmt.Errorf("%w: check the token of the bot", err)
+		return fmt.Errorf("%w: check the bot token", err)
 	case http.StatusBadRequest, http.StatusForbidden:
 		return fmt.Errorf("%w: check the chat, and start the bot or add it to the group", err)
 	}

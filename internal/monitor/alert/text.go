@@ -74,7 +74,7 @@ func title(ms []Message) string {
 	switch {
 	case len(over) == 0:
 	case len(over) < len(ms):
-		also = fmt.Sprintf(", %d of them over", len(over))
+		also = fmt.Sprintf(", %d of them ended", len(over))
 	case slices.ContainsFunc(over, func(m *Message) bool { return m.State != ms[0].State }):
 		word = "over"
 	case slices.ContainsFunc(over, func(m *Message) bool { return !m.Missed }):
@@ -201,7 +201,7 @@ func (m *Message) Text() string {
 	switch {
 	case m.cause() == "" || m.State == Removed:
 	case m.over():
-		say("it was: %s", m.cause())
+		say("cause was: %s", m.cause())
 	default:
 		say("cause: %s", m.cause())
 	}
@@ -213,10 +213,10 @@ func (m *Message) Text() string {
 	}
 	switch m.State {
 	case Removed:
-		say("the alert, its probe or its location was removed from the configuration or has changed: there will be no " +
-			"message when the problem ends")
+		say("the alert, its probe or its location was changed or removed from the configuration, so you will not be " +
+			"notified when the problem ends")
 	case Unmeasured:
-		say("it is unknown whether the problem still exists")
+		say("the problem may still exist")
 	}
 	m.sayServer(say)
 	if hint := m.hint(); hint != "" {
@@ -232,11 +232,11 @@ func (m *Message) Text() string {
 // sayTimes passes the lines about the beginning and the end of the problem to the callback.
 func (m *Message) sayTimes(say func(string, ...any)) {
 	if m.Missed {
-		say("it began and ended before a message reached you")
+		say("it fired and ended before you were notified")
 	}
 	switch since := m.timestamp(m.began()); m.State {
 	case Resolved:
-		say("it lasted %v, from %s to %s", m.lasted(), since, m.timestamp(m.ended()))
+		say("lasted %v, from %s to %s", m.lasted(), since, m.timestamp(m.ended()))
 	case Firing:
 		say("since %s", since)
 	default:
@@ -271,9 +271,9 @@ func (m *Message) sayServer(say func(string, ...any)) {
 	}
 	switch {
 	case m.over() && r.Class != probe.OK:
-		server += "; its last run failed again: " + r.Message
+		server += "; the last run failed again: " + r.Message
 	case r.Class != probe.OK && len(m.Working) > 0:
-		server += "; it works from " + strings.Join(m.Working, ", ")
+		server += "; working from " + strings.Join(m.Working, ", ")
 	}
 	say("%s", server)
 }

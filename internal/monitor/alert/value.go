@@ -164,12 +164,12 @@ func (m *Message) valueText() string {
 	m.sayTimes(say)
 	listed := m.Finding.Matches
 	if m.over() {
-		say("it was: %s", m.Cause)
+		say("cause was: %s", m.Cause)
 		listed = m.Ended
 	}
 	for _, x := range m.missedHazards {
 		if !m.over() || !strings.Contains(m.Cause, x.String()) {
-			say("it was: %v", x)
+			say("earlier: %v", x)
 		}
 	}
 	for _, x := range listed {
@@ -179,11 +179,11 @@ func (m *Message) valueText() string {
 	}
 	switch {
 	case m.State == Removed:
-		say("the rule was removed: there will be no message when the problem ends")
+		say("the rule was removed, so you will not be notified when the problem ends")
 	case m.State == Unmeasured:
-		say("it is unknown whether the problem still exists")
+		say("the problem may still exist")
 	case m.Finding.Devices > len(listed) && !m.over():
-		say("these are the newest of %d devices", m.Finding.Devices)
+		say("showing the most recent of %d devices", m.Finding.Devices)
 	}
 	m.sayDevice(say)
 	return strings.Join(lines, "\n")

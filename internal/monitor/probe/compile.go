@@ -190,7 +190,7 @@ func (b *builder) protocol() {
 		b.fault("cut", "", "requires the kind qos with QoS 1 or 2, because QoS 0 allows losses")
 	}
 	if p.Kind == "silence" && p.Silent <= 0 {
-		b.fault("silent", "for example `silent: 10m`", "the kind silence requires the time that a device may be silent")
+		b.fault("silent", "for example `silent: 10m`", "the kind silence requires the maximum time a device may be silent")
 	}
 	if p.Kind == "online" && p.Subscribe == "" && p.sight == nil {
 		b.fault("subscribe", "for example `subscribe: tele/+/LWT`", "the kind online requires the topic of the devices' state messages")
@@ -368,7 +368,7 @@ func (b *builder) payload() {
 	hasNonce := strings.Contains(p.Publish+p.text, "{nonce}") || defaultPayloadHasNonce
 	p.mayFallBack = p.Version == "" && (hasNonce || !slices.Contains(p.kind.phases, Delivery))
 	if p.version < packet.V5 && !hasNonce && slices.Contains(p.kind.phases, Delivery) {
-		b.fault("message", "add {nonce} to the message or its topic, or use MQTT 5.0, which transfers it in a user property",
+		b.fault("message", "add {nonce} to the message or its topic, or use MQTT 5.0, which carries it in a user property",
 			"runs could not distinguish their messages")
 	}
 }

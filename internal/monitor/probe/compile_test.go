@@ -47,7 +47,7 @@ func TestWrongChecks(t *testing.T) {
 			Check{Target: "mqtt://h", KeepAlive: time.Millisecond, Cut: true},
 			"keep_alive: must be in whole seconds, at most 65535s\ncut: requires the kind qos with QoS 1 or 2, because QoS 0 allows losses",
 		},
-		{Check{Target: "mqtt://h", Kind: "silence"}, "silent: the kind silence requires the time that a device may be silent"},
+		{Check{Target: "mqtt://h", Kind: "silence"}, "silent: the kind silence requires the maximum time a device may be silent"},
 		{
 			Check{Target: "mqtt://h", Kind: "connect", Assert: []string{"connect < 1s", "delivery < 1s"}},
 			"assert[1]: delivery < 1s: the kind connect does not provide delivery",

@@ -12,7 +12,7 @@ const maxFile = 1
 func Read(name string, text []byte, o Options) (*Probe, error) {
 	root, faults := yamlfile.Parse(name, text, maxFile)
 	if root == nil && faults == nil {
-		return nil, fault.Faults{{Where: name, What: "the file is empty", Hint: "write for example `target: mqtt://localhost:1883`"}}
+		return nil, fault.Faults{{Where: name, What: "the file is empty", Hint: "for example `target: mqtt://localhost:1883`"}}
 	}
 	if faults != nil {
 		return nil, faults

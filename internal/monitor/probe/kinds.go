@@ -47,13 +47,13 @@ func kinds() map[string]kind {
 			names:  messageNames(),
 		},
 		"request": {
-			about:  "send a command to a device and wait for the answer",
+			about:  "send a command to a device and wait for the response",
 			run:    request,
 			phases: []Phase{Subscribe, Publish, Response},
 			names:  messageNames(),
 		},
 		"qos": {
-			about: "send a series of numbered messages and detect loss, duplicates and wrong order; " +
+			about: "send a series of numbered messages and detect loss, duplicates and reordering; " +
 				"--cut interrupts the connection halfway",
 			run:    runQoS,
 			phases: []Phase{Subscribe, Publish, Delivery},
@@ -66,13 +66,13 @@ func kinds() map[string]kind {
 			names:  messageNames(),
 		},
 		"will": {
-			about:  "check that the will of an interrupted client is published",
+			about:  "check that a client's last will is published when its connection drops",
 			run:    will,
 			phases: []Phase{Subscribe, Delivery},
 			names:  messageNames(),
 		},
 		"session": {
-			about:  "check that messages are queued for a client that is offline",
+			about:  "check that messages are queued for an offline client",
 			run:    session,
 			phases: []Phase{Subscribe, Publish, Delivery},
 			names:  counts,
@@ -102,14 +102,14 @@ func kinds() map[string]kind {
 			needsSettings: true,
 		},
 		KindValue: {
-			about:         "alert when a value of a device crosses a limit, has a certain state, or is not updated",
+			about:         "alert when a device's value crosses a limit, has a certain state, or is not updated",
 			run:           value,
 			phases:        []Phase{Subscribe},
 			names:         []string{"granted_qos"},
 			needsSettings: true,
 		},
 		"online": {
-			about:         "check that the retained state message of each device says that it is online",
+			about:         "check that each device's retained state message reports it as online",
 			run:           online,
 			phases:        []Phase{Subscribe},
 			names:         []string{"devices", "granted_qos"},

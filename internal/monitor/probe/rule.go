@@ -43,7 +43,7 @@ func (c *Check) hasAnyField() bool { return slices.Contains(c.Field, AnyField) }
 func (b *builder) rule() {
 	p := b.p
 	if !p.IsRule() {
-		b.refuse("requires the kind value", "`kind: value` with `field` and `silent` finds a value that is not updated", []setting{
+		b.refuse("requires the kind value", "`kind: value` with `field` and `silent` detects a value that is no longer updated", []setting{
 			{"field", len(p.Field) > 0}, {"above", p.Above != nil}, {"below", p.Below != nil}, {"is", p.Is != ""}, {"for", p.For != 0},
 			{"severity", p.Severity != ""},
 		})
@@ -90,12 +90,12 @@ func (b *builder) ruleFields() {
 	case len(p.Field) > maxFields:
 		b.fault("field", "", "a rule has at most %d fields", maxFields)
 	case slices.ContainsFunc(p.Field, func(f string) bool { return f == "" || len(f) > reading.MaxName }):
-		b.fault("field", "leave it out if the value is the whole payload", "must have 1 to %d bytes", reading.MaxName)
+		b.fault("field", "leave it out if the value is the whole payload", "must be 1 to %d bytes long", reading.MaxName)
 	case p.hasAnyField() && (len(p.Field) > 1 || !hasMeaning):
 		b.fault("field", "or name the field, such as ENERGY.Power",
-			"%s stands alone, and requires `is: %s` or `is: %s`", AnyField, IsAlarm, IsLowBattery)
+			"%s must be the only field and requires `is: %s` or `is: %s`", AnyField, IsAlarm, IsLowBattery)
 	case !p.hasAnyField() && !p.isDeclared() && strings.Contains(strings.Join(p.Field, ""), AnyField):
-		b.fault("field", "list each field, such as DS18B20-1.Temperature", "has no wildcards")
+		b.fault("field", "list each field, such as DS18B20-1.Temperature", "does not support wildcards")
 	}
 }
 
@@ -117,10 +117,10 @@ func (b *builder) ruleCondition() {
 	case !isFinite(p.Below):
 		b.fault("below", "", "must be a finite number")
 	case p.Above != nil && p.Below != nil && *p.Below > *p.Above:
-		b.fault("below", "together they find a value outside a range, such as `below: 2` and `above: 8`",
+		b.fault("below", "together they detect a value outside a range, such as `below: 2` and `above: 8`",
 			"every value is above %s or below %s", number(*p.Above), number(*p.Below))
 	case len(p.Is) > reading.MaxName || p.Is != strings.TrimSpace(p.Is):
-		b.fault("is", "", "no value has over %d bytes, or spaces at its ends", reading.MaxName)
+		b.fault("is", "", "must be at most %d bytes, with no leading or trailing spaces", reading.MaxName)
 	case p.For < 0:
 		b.fault("for", "for example 10m", "%v is not a valid duration", p.For)
 	case p.Silent == 0 && p.ForgetAfter != 0:
@@ -245,7 +245,7 @@ func (c *Check) Condition() string {
 	case !c.IsRule():
 		return ""
 	case c.Silent > 0:
-		return fmt.Sprintf("no %s comes for %s", c.subject(), exactly(c.Silent))
+		return fmt.Sprintf("no %s is received for %s", c.subject(), exactly(c.Silent))
 	case c.hasAnyField() && c.Is == IsAlarm:
 		words = "a detector reports smoke, gas, carbon monoxide or a leak"
 	case c.hasAnyField():

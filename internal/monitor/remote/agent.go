@@ -359,7 +359,7 @@ func (a *Agent) await(ctx context.Context) error {
 		}
 		if !logged {
 			a.log.Warn("no hub receives results yet, they are waiting",
-				"hint", "the hub needs a section agents in its configuration, and permission to subscribe below "+root)
+				"hint", "the hub needs an agents section in its configuration, and permission to subscribe below "+root)
 		}
 		if err := clock.Sleep(ctx, checkEvery); err != nil {
 			return err

@@ -120,7 +120,7 @@ func (h *Hub) RunAt(ctx context.Context, location, name string) (r probe.Result,
 	m.HasExpiry = true
 	receipt, err := c.Publish(ctx, m)
 	if err == nil && receipt.Code == packet.NoMatchingSubscribers {
-		err = errors.New("it does not accept requests: it is an older release, or its user is not allowed to subscribe")
+		err = errors.New("it does not accept requests: either it runs an older release, or its user is not allowed to subscribe")
 	}
 	if err != nil {
 		return r, fmt.Errorf("%w: %w", ErrAway, err)
@@ -136,7 +136,7 @@ func (h *Hub) RunAt(ctx context.Context, location, name string) (r probe.Result,
 		a.Result.Location = location
 		return *a.Result, nil
 	case <-ctx.Done():
-		return r, fmt.Errorf("wait for the agent's answer: %w", context.Cause(ctx))
+		return r, fmt.Errorf("wait for the agent's response: %w", context.Cause(ctx))
 	}
 }
 

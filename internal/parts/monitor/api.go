@@ -115,8 +115,8 @@ type Monitoring struct {
 
 var errNoRunner = api.Problem{
 	Status: http.StatusServiceUnavailable,
-	Detail: "the monitor is starting, or moving to another node",
-	Hint:   "try again in some seconds; `myelin ctl cluster list` shows where it runs",
+	Detail: "the monitor is starting or moving to another node",
+	Hint:   "try again in a few seconds; `myelin ctl cluster list` shows where it runs",
 }
 
 // monitoring returns the monitor, or a Problem if there is none.
@@ -132,5 +132,5 @@ func (a *API) monitoring() (Monitoring, error) {
 	if a.standalone {
 		return Monitoring{}, api.Problem{Status: http.StatusServiceUnavailable, Detail: "the monitor is starting or stopping"}
 	}
-	return Monitoring{}, api.NotFound("this program runs no monitor", "start the broker with --monitor-self, or with --monitor-config FILE")
+	return Monitoring{}, api.NotFound("no monitor is running here", "start the broker with --monitor-self or --monitor-config FILE")
 }

@@ -41,11 +41,11 @@ func (u serverURL) String() string {
 }
 
 type testIn struct {
-	Target   serverURL       `json:"target" use:"argreq" doc:"URL of the server, such as mqtts://broker.example. Also mqtt://, ws:// and wss://."`
+	Target   serverURL       `json:"target" use:"argreq" doc:"Server URL, such as mqtts://broker.example. mqtt://, ws:// and wss:// are also supported."`
 	Kind     string          `json:"kind" def:"roundtrip" enum:"roundtrip,connect,publish,qos,retained,session,shared,will" doc:"What to test."`
 	Username string          `json:"username" doc:"User name."`
 	Password api.SecretParam `json:"password" doc:"Password."`
-	Topic    string          `json:"topic" doc:"Topic to publish and subscribe to. Empty: one for this test."`
+	Topic    string          `json:"topic" doc:"Topic to publish and subscribe to. Empty: a topic unique to this test."`
 	Insecure bool            `json:"insecure" doc:"Accept any certificate."`
 }
 
@@ -89,7 +89,7 @@ const (
 func (a *API) mayTest() error {
 	if wait := a.tests.take(time.Now()); wait > 0 {
 		return api.Problem{
-			Status: http.StatusTooManyRequests, Detail: fmt.Sprintf("there were %d tests in the last %v", maxTests, testTime),
+			Status: http.StatusTooManyRequests, Detail: fmt.Sprintf("%d tests have already run in the last %v", maxTests, testTime),
 			Hint: fmt.Sprintf("try again in %.0f s", math.Ceil(wait.Seconds())),
 		}
 	}

@@ -15,25 +15,25 @@ import (
 // AgentInfo describes a location where probes run: this monitor or an agent.
 type AgentInfo struct {
 	Location    string      `json:"location"`
-	State       string      `json:"state" doc:"here: this monitor; connected; late: two reports are missing; or gone: it was stopped, or did not report for 5 minutes."`
-	Since       time.Time   `json:"since,omitzero" doc:"When the state began."`
-	Seen        time.Time   `json:"seen" doc:"Time of its last report, by its clock."`
-	Probes      int         `json:"probes" doc:"Number of its probes."`
-	RunRate     *float64    `json:"run_rate,omitempty" doc:"Percent of the scheduled runs that started. Absent: none was due yet."`
+	State       string      `json:"state" doc:"here (this monitor), connected, late (two reports missed) or gone (stopped, or no report for 5 minutes)."`
+	Since       time.Time   `json:"since,omitzero" doc:"When this state started."`
+	Seen        time.Time   `json:"seen" doc:"Time of the last report, by the agent's clock."`
+	Probes      int         `json:"probes" doc:"Number of probes on the agent."`
+	RunRate     *float64    `json:"run_rate,omitempty" doc:"Percentage of scheduled runs that started. Absent if no run has been due yet."`
 	Waiting     int         `json:"waiting" doc:"Results that the agent has not sent yet."`
-	Offset      float64     `json:"offset_ms" doc:"How far the hub's clock is ahead of its own."`
+	Offset      float64     `json:"offset_ms" doc:"How far the hub's clock is ahead of the agent's."`
 	Uncertainty float64     `json:"uncertainty_ms" doc:"Uncertainty of offset_ms."`
 	Version     string      `json:"version,omitempty"`
-	Runs        []AgentWork `json:"runs,omitempty" below:"1" doc:"Probes that run there."`
-	More        int         `json:"more_runs,omitempty" wide:"1" doc:"Number of probes that are missing in runs, because they do not fit into one message."`
+	Runs        []AgentWork `json:"runs,omitempty" below:"1" doc:"Probes that run at this location."`
+	More        int         `json:"more_runs,omitempty" wide:"1" doc:"Number of probes omitted from runs because they do not fit in one message."`
 }
 
 // AgentWork is a probe that runs at a location.
 type AgentWork struct {
 	Probe string    `json:"probe"`
-	State string    `json:"state" doc:"ok, failing, new (it has not run yet) or paused."`
+	State string    `json:"state" doc:"ok, failing, new (not run yet) or paused."`
 	Last  time.Time `json:"last,omitzero" doc:"Scheduled time of the last run."`
-	Next  time.Time `json:"next,omitzero" doc:"Scheduled time of the next run. Absent without a schedule, and for agents of older releases."`
+	Next  time.Time `json:"next,omitzero" doc:"Scheduled time of the next run. Absent if there is no schedule or the agent runs an older release."`
 }
 
 type agentsIn struct {

@@ -21,16 +21,16 @@ type AlertInfo struct {
 	Severity    string    `json:"severity"`
 	State       string    `json:"state" doc:"pending or firing."`
 	Since       time.Time `json:"since"`
-	Told        time.Time `json:"told,omitzero" doc:"When a notification last arrived."`
-	Quiet       bool      `json:"quiet" doc:"No notifications are sent, because it is silenced, its probe is in maintenance, or another alert explains it."`
-	Cause       string    `json:"cause,omitempty" doc:"Why it fires."`
-	Fires       time.Time `json:"fires_at,omitzero" wide:"1" doc:"When a pending alert fires, if its condition stays true."`
-	Notified    []string  `json:"notified,omitempty" wide:"1" doc:"The receivers at which its last notification has arrived."`
-	Undelivered []string  `json:"undelivered,omitempty" wide:"1" doc:"The receivers that lack it: it waits, fails or was given up. deliveries says why."`
+	Told        time.Time `json:"told,omitzero" doc:"When a notification was last delivered."`
+	Quiet       bool      `json:"quiet" doc:"Notifications are suppressed because the alert is silenced, its probe is in maintenance, or another alert explains it."`
+	Cause       string    `json:"cause,omitempty" doc:"Why the alert is firing."`
+	Fires       time.Time `json:"fires_at,omitzero" wide:"1" doc:"When a pending alert will fire if its condition stays true."`
+	Notified    []string  `json:"notified,omitempty" wide:"1" doc:"Receivers that got the last notification."`
+	Undelivered []string  `json:"undelivered,omitempty" wide:"1" doc:"Receivers whose notification is queued, failing or abandoned. See deliveries for the reason."`
 	// The reason for Quiet.
-	Reason string    `json:"quiet_reason,omitempty" wide:"1" doc:"Why no notifications are sent: silence, maintenance or alert (another one explains it)."`
-	Until  time.Time `json:"quiet_until,omitzero" wide:"1" doc:"End of the silence."`
-	By     string    `json:"quiet_alert,omitempty" wide:"1" doc:"Name of the alert that explains it."`
+	Reason string    `json:"quiet_reason,omitempty" wide:"1" doc:"Why notifications are suppressed: silence, maintenance or alert (another alert explains this one)."`
+	Until  time.Time `json:"quiet_until,omitzero" wide:"1" doc:"When the silence ends."`
+	By     string    `json:"quiet_alert,omitempty" wide:"1" doc:"Name of the alert that explains this one."`
 	Concerned
 }
 
@@ -70,10 +70,10 @@ type ObjectiveInfo struct {
 	Probe     string  `json:"probe"`
 	Goal      float64 `json:"goal" doc:"Percentage of runs that must be good."`
 	Good      float64 `json:"good" doc:"Percentage of runs that were good."`
-	Left      float64 `json:"budget_left" doc:"Percentage of the error budget (the runs that may be bad) that is left. Below 0 it is exceeded."`
-	Burn      float64 `json:"burn_rate" doc:"How fast the budget was used in the last hour. At 1 it lasts exactly as long as the window."`
+	Left      float64 `json:"budget_left" doc:"Remaining percentage of the error budget (the runs allowed to be bad). Negative if the budget is exceeded."`
+	Burn      float64 `json:"burn_rate" doc:"Error budget burn rate in the last hour. At a rate of 1, the budget lasts exactly as long as the window."`
 	Window    int64   `json:"window" unit:"seconds" doc:"Length of the window in seconds."`
-	Phase     string  `json:"phase,omitempty" doc:"Phase that a good run completes in time. Absent: every successful run is good."`
+	Phase     string  `json:"phase,omitempty" doc:"Phase that a good run must complete in time. Absent: every successful run is good."`
 	Within    float64 `json:"within_ms,omitempty" doc:"Time limit for the phase, in milliseconds."`
 }
 
@@ -107,8 +107,8 @@ type DeliveryInfo struct {
 	Group    string    `json:"group,omitempty" doc:"What the alerts have in common, if the receiver groups them."`
 	Messages int       `json:"messages"`
 	Attempts int       `json:"attempts"`
-	Again    bool      `json:"again" doc:"Another attempt follows."`
-	Error    string    `json:"error,omitempty" doc:"Absent if they were delivered."`
+	Again    bool      `json:"again" doc:"Whether delivery will be retried."`
+	Error    string    `json:"error,omitempty" doc:"Absent if delivery succeeded."`
 }
 
 func deliveries(_ context.Context, m Monitoring, _ *api.None) (page api.Page[DeliveryInfo], err error) {
@@ -120,10 +120,10 @@ func deliveries(_ context.Context, m Monitoring, _ *api.None) (page api.Page[Del
 
 // SilenceInfo is a period in which notifications of some alerts are not sent.
 type SilenceInfo struct {
-	ID     int       `json:"id" doc:"Number for ending the silence. 0: it comes from the configuration."`
-	Alerts []string  `json:"alerts,omitempty" doc:"Names of alerts. Absent: all."`
-	Probes []string  `json:"probes,omitempty" doc:"Names of probes. Absent: all."`
-	Labels []string  `json:"labels,omitempty" doc:"Labels of the probes."`
+	ID     int       `json:"id" doc:"ID used to end the silence. 0 for a silence from the configuration."`
+	Alerts []string  `json:"alerts,omitempty" doc:"Alert names. Absent: all."`
+	Probes []string  `json:"probes,omitempty" doc:"Probe names. Absent: all."`
+	Labels []string  `json:"labels,omitempty" doc:"Probe labels."`
 	Until  time.Time `json:"until"`
 	Who    string    `json:"who,omitempty"`
 	Why    string    `json:"why,omitempty"`
@@ -146,13 +146,13 @@ func silences(_ context.Context, m Monitoring, _ *api.None) (page api.Page[Silen
 }
 
 type silenceIn struct {
-	Alert string        `query:"alert" doc:"Only alerts with this name; * matches any part of it."`
-	Probe string        `query:"probe" doc:"Only for this probe; * matches any part of its name."`
-	Label string        `query:"label" doc:"Only for probes with this label, such as house=1; several separated by commas."`
-	For   time.Duration `query:"for" def:"1h" doc:"How long."`
-	Until string        `query:"until" doc:"End, instead of a duration, such as 2026-12-20T08:00:00Z."`
-	Why   string        `query:"why" doc:"Reason, for other people."`
-	Who   string        `query:"who" doc:"Who created it. Empty: the user of the request."`
+	Alert string        `query:"alert" doc:"Only alerts with this name; * is a wildcard."`
+	Probe string        `query:"probe" doc:"Only for this probe; * is a wildcard."`
+	Label string        `query:"label" doc:"Only for probes with this label, such as house=1. Separate multiple labels with commas."`
+	For   time.Duration `query:"for" def:"1h" doc:"Duration of the silence."`
+	Until string        `query:"until" doc:"End time instead of a duration, such as 2026-12-20T08:00:00Z."`
+	Why   string        `query:"why" doc:"Reason, shown to other users."`
+	Who   string        `query:"who" doc:"Who created the silence. Empty: the requesting user."`
 }
 
 func silence(ctx context.Context, m Monitoring, in *silenceIn) (_ SilenceInfo, err error) {
@@ -160,14 +160,14 @@ func silence(ctx context.Context, m Monitoring, in *silenceIn) (_ SilenceInfo, e
 	if in.Until != "" {
 		if x.Until, err = api.ReadTime("until", in.Until, x.Until); err != nil {
 			return SilenceInfo{}, api.BadRequest(fmt.Sprintf("until: %.100q is not a time", in.Until),
-				"for example: 2026-12-20T08:00:00Z, or how long with for")
+				"for example: 2026-12-20T08:00:00Z, or set a duration with for")
 		}
 	}
 	if !x.Until.After(time.Now()) {
 		return SilenceInfo{}, api.BadRequest("the silence would already have ended", "for example: for=2h")
 	}
 	if in.Alert+in.Probe+in.Label == "" {
-		return SilenceInfo{}, api.BadRequest("one of alert, probe and label is required", "use * as the probe for all of them")
+		return SilenceInfo{}, api.BadRequest("one of alert, probe and label is required", "use * as the probe to match all probes")
 	}
 	if in.Alert != "" {
 		x.Alerts = []string{in.Alert}
@@ -202,8 +202,8 @@ func readLabels(text string) (map[string]string, error) {
 }
 
 type endSilenceIn struct {
-	ID  int    `path:"id" doc:"Number of the silence."`
-	Who string `query:"who" doc:"Who ends it. Empty: the user of the request."`
+	ID  int    `path:"id" doc:"Silence ID."`
+	Who string `query:"who" doc:"Who is ending the silence. Empty: the requesting user."`
 }
 
 func endSilence(ctx context.Context, m Monitoring, in *endSilenceIn) (SilenceInfo, error) {

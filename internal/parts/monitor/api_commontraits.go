@@ -18,10 +18,10 @@ import (
 
 // CommonTrait is a property that most silent devices share and few working devices have.
 type CommonTrait struct {
-	Kind   string  `json:"kind" doc:"location (where the probe runs), broker (URL), topic (how their topics begin), network, user, or since (the time at which they fell silent together)."`
+	Kind   string  `json:"kind" doc:"location (where the probe runs), broker (URL), topic (topic prefix), network, user or since (when the devices went silent together)."`
 	Value  string  `json:"value"`
-	Silent float64 `json:"silent_percent" doc:"Percent of the silent devices that have it."`
-	Others float64 `json:"others_percent" doc:"Percent of the other devices that have it."`
+	Silent float64 `json:"silent_percent" doc:"Percentage of silent devices with this trait."`
+	Others float64 `json:"others_percent" doc:"Percentage of other devices with this trait."`
 }
 
 const (

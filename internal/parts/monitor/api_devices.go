@@ -17,13 +17,13 @@ type DeviceInfo struct {
 	Device   string    `json:"device"`
 	Probe    string    `json:"probe"`
 	Location string    `json:"location"`
-	State    string    `json:"state" doc:"heard or silent, online or offline, matching (a probe of the kind value), or gone: forget-device or forget_after has removed it, and it is no longer counted."`
-	Heard    time.Time `json:"heard,omitzero" doc:"Time of its last message, without retained copies."`
-	Offline  time.Time `json:"offline_since,omitzero" doc:"When it went offline, or when the monitor first noticed that."`
-	Usual    int64     `json:"usual_period,omitempty" unit:"seconds" doc:"The median time between its last messages, in seconds."`
-	Limit    int64     `json:"limit,omitempty" unit:"seconds" doc:"How long it may be silent or offline, in seconds."`
-	Topic    string    `json:"topic,omitempty" wide:"1" doc:"Where it sends its messages. Absent if only an agent knows it."`
-	Words    string    `json:"words,omitempty" doc:"For the state matching: its values and their limits."`
+	State    string    `json:"state" doc:"heard or silent, online or offline, matching (for a probe of the kind value), or gone (removed by forget-device or forget_after and no longer counted)."`
+	Heard    time.Time `json:"heard,omitzero" doc:"Time of the device's last message, excluding retained copies."`
+	Offline  time.Time `json:"offline_since,omitzero" doc:"When the device went offline, or when the monitor first noticed."`
+	Usual    int64     `json:"usual_period,omitempty" unit:"seconds" doc:"Median interval between the device's recent messages, in seconds."`
+	Limit    int64     `json:"limit,omitempty" unit:"seconds" doc:"Maximum time silent or offline, in seconds."`
+	Topic    string    `json:"topic,omitempty" wide:"1" doc:"Topic that the device publishes to. Absent if only an agent knows it."`
+	Words    string    `json:"words,omitempty" doc:"For the state matching: the device's values and their limits."`
 }
 
 func deviceInfo(d *monitor.Device) DeviceInfo {
@@ -46,10 +46,10 @@ func deviceInfo(d *monitor.Device) DeviceInfo {
 }
 
 type devicesIn struct {
-	Probe    string `query:"probe" doc:"Only those of this probe; * matches any part of a name. Empty: all."`
-	Location string `query:"location" doc:"Only those at this location."`
-	Match    string `query:"match" doc:"Only those with this text in their name, ignoring case."`
-	Silent   bool   `query:"silent" doc:"Only those that are silent or offline."`
+	Probe    string `query:"probe" doc:"Only devices of this probe; * is a wildcard. Empty: all."`
+	Location string `query:"location" doc:"Only devices at this location."`
+	Match    string `query:"match" doc:"Only devices whose name contains this text, ignoring case."`
+	Silent   bool   `query:"silent" doc:"Only silent or offline devices."`
 	api.Paging
 }
 
@@ -85,7 +85,7 @@ func devices(_ context.Context, m Monitoring, in *devicesIn) (page api.Page[Devi
 
 type forgetDeviceIn struct {
 	Probe  string `path:"probe" doc:"Name of the probe."`
-	Device string `query:"device" doc:"Name of the device, as devices lists it."`
+	Device string `query:"device" doc:"Device name, as listed by devices."`
 }
 
 // ForgottenDevice names a device that a probe has stopped monitoring.
@@ -96,8 +96,8 @@ type ForgottenDevice struct {
 
 func (a *API) forgetDevice(_ context.Context, m Monitoring, in *forgetDeviceIn) (ForgottenDevice, error) {
 	if in.Device == "" {
-		return ForgottenDevice{}, api.BadRequest("device: its name is required",
-			"`myelin ctl probe devices --silent` lists the missing ones")
+		return ForgottenDevice{}, api.BadRequest("device: a name is required",
+			"`myelin ctl probe devices --silent` lists missing devices")
 	}
 	for _, rule := range m.Monitor.Rules() {
 		for _, x := range rule.Matches {

@@ -15,24 +15,24 @@ import (
 type EventInfo struct {
 	Time      time.Time `json:"time"`
 	Kind      string    `json:"kind" doc:"probe, alert, delivery or silence."`
-	State     string    `json:"state" doc:"The new state. Probes: ok or failing. Alerts: firing, changed, resolved, no longer measured or removed. Deliveries: delivered, failed (another attempt follows) or given up. Silences: began or ended."`
+	State     string    `json:"state" doc:"The new state. Probes: ok or failing. Alerts: firing, changed, resolved, no longer measured or removed. Deliveries: delivered, failed (will be retried) or given up. Silences: began or ended."`
 	Probe     string    `json:"probe,omitempty"`
 	Location  string    `json:"location,omitempty"`
 	Alert     string    `json:"alert,omitempty"`
 	Severity  string    `json:"severity,omitempty" wide:"1"`
-	Notifiers []string  `json:"notifiers,omitempty" doc:"Names of its receivers."`
+	Notifiers []string  `json:"notifiers,omitempty" doc:"Receiver names."`
 	Who       string    `json:"who,omitempty" wide:"1" doc:"Who created or ended the silence."`
 	Text      string    `json:"text" doc:"The cause or other details."`
 }
 
 // eventFilter selects events.
 type eventFilter struct {
-	Probe    string `query:"probe" doc:"Only events of this probe; * matches any part of a name. Silences that may be for it are among them."`
+	Probe    string `query:"probe" doc:"Only events for this probe, including silences that may apply to it; * is a wildcard."`
 	Location string `query:"location" doc:"Only events at this location."`
 	Kind     string `query:"kind" def:"all" enum:"all,probe,alert,delivery,silence" doc:"Only events of this kind."`
-	Alert    string `query:"alert" doc:"Only events of this alert; * matches any part of a name. Silences that may be for it are among them."`
-	From     string `query:"from" doc:"Only events from this time on: a time such as 2026-12-20T08:00:00Z, or a date, which is its midnight in UTC."`
-	To       string `query:"to" doc:"Only events before this time, written like from."`
+	Alert    string `query:"alert" doc:"Only events for this alert, including silences that may apply to it; * is a wildcard."`
+	From     string `query:"from" doc:"Only events at or after this time, such as 2026-12-20T08:00:00Z. A date alone means midnight UTC."`
+	To       string `query:"to" doc:"Only events before this time, in the same format as from."`
 }
 
 // query returns the query for the filter.
@@ -43,7 +43,7 @@ func (f eventFilter) query() (q series.EventQuery, err error) {
 		return q, err
 	}
 	if f.To != "" && !from.Before(to) {
-		return q, api.BadRequest("from: it must be before to", "")
+		return q, api.BadRequest("from: must be before to", "")
 	}
 	return series.EventQuery{From: from, To: to, Match: f.match}, nil
 }

@@ -10,7 +10,7 @@ import (
 
 type exportIn struct {
 	period
-	Failed bool   `query:"failed" doc:"Only those that failed."`
+	Failed bool   `query:"failed" doc:"Only failed runs."`
 	Format string `query:"format" def:"csv" enum:"csv,jsonl" doc:"csv: a table with times in milliseconds; jsonl: one object per line with all fields and times in nanoseconds."`
 }
 

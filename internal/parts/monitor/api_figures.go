@@ -15,19 +15,19 @@ import (
 // Figure summarizes the probe runs in one time step. Durations are in milliseconds and sizes in bytes. Both are
 // computed only from runs that completed the measured phase.
 type Figure struct {
-	Of           string            `json:"of,omitempty" wide:"1" doc:"The group: the probe, location or label value that by selects; several are separated by commas."`
-	By           map[string]string `json:"by,omitempty" wide:"1" doc:"The same, by name."`
+	Of           string            `json:"of,omitempty" wide:"1" doc:"The group: the probe, location or label value selected with by. Multiple values are separated by commas."`
+	By           map[string]string `json:"by,omitempty" wide:"1" doc:"The same values, keyed by name."`
 	From         time.Time         `json:"from"`
 	Phase        string            `json:"phase"`
 	Runs         uint64            `json:"runs"`
 	Missed       uint64            `json:"missed" doc:"Scheduled runs that could not start in time."`
-	RunRate      float64           `json:"run_rate" wide:"1" doc:"Percentage of the scheduled runs that started."`
+	RunRate      float64           `json:"run_rate" wide:"1" doc:"Percentage of scheduled runs that started."`
 	Errors       uint64            `json:"errors"`
 	ByClass      map[string]uint64 `json:"by_class,omitempty" wide:"1" doc:"Errors by class."`
-	Availability *float64          `json:"availability" doc:"Percent of the runs that succeeded, without maintenance and purged runs. If runs is 0, it is 100 and means nothing."`
-	Raw          float64           `json:"availability_raw" wide:"1" doc:"Percent of all runs that succeeded."`
-	Downtime     float64           `json:"downtime" wide:"1" doc:"Percent of the runs that failed, without maintenance and purged runs."`
-	RawDowntime  float64           `json:"downtime_raw" wide:"1" doc:"Percent of all runs that failed."`
+	Availability *float64          `json:"availability" doc:"Percentage of runs that succeeded, excluding maintenance and purged runs. If runs is 0, the value is 100 and has no meaning."`
+	Raw          float64           `json:"availability_raw" wide:"1" doc:"Percentage of all runs that succeeded."`
+	Downtime     float64           `json:"downtime" wide:"1" doc:"Percentage of runs that failed, excluding maintenance and purged runs."`
+	RawDowntime  float64           `json:"downtime_raw" wide:"1" doc:"Percentage of all runs that failed."`
 	Min          float64           `json:"min"`
 	Mean         float64           `json:"mean"`
 	P50          float64           `json:"p50" doc:"The median."`
@@ -54,8 +54,8 @@ func (f Figure) forTable() Figure {
 type figuresIn struct {
 	period
 	Phase string        `query:"phase" def:"total" enum:"dns,tcp,tls,websocket,connect,subscribe,publish,delivery,response,disconnect,total,publish_size,subscribe_size,all" doc:"The phase to measure, or a payload size; all: every phase."`
-	By    string        `query:"by" doc:"Group by probe, location, or the name of a label; several separated by commas, such as probe,location. Empty: one group."`
-	Step  time.Duration `query:"step" def:"0s" doc:"Length of a step in whole minutes. Steps of hours start on the hour, steps of days at midnight UTC. 0: one step for the whole period."`
+	By    string        `query:"by" doc:"Group by probe, location or a label name. Separate multiple values with commas, such as probe,location. Empty: one group."`
+	Step  time.Duration `query:"step" def:"0s" doc:"Step length in whole minutes. Hourly steps start on the hour, and daily steps at midnight UTC. 0: one step for the whole period."`
 }
 
 // These are the names of size measurements, which a request can give in place of a phase name.

@@ -30,7 +30,7 @@ func newGrouping(m Monitoring, all []series.Series, by string) (*grouping, error
 		has := func(x series.Series) bool { _, has := m.Monitor.Labels(x.Probe)[name]; return has }
 		if name != "probe" && name != "location" && !slices.ContainsFunc(all, has) {
 			return nil, api.BadRequest(fmt.Sprintf("by: no probe has the label %.100q", name),
-				"write probe, location, or the name of a label; separate several by commas")
+				"use probe, location or a label name; separate multiple values with commas")
 		}
 		if !slices.Contains(g.names, name) {
 			g.names = append(g.names, name)

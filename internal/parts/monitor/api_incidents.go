@@ -15,15 +15,15 @@ import (
 type Incident struct {
 	Probe     string    `json:"probe"`
 	Location  string    `json:"location" doc:"Location of the first failure."`
-	Locations []string  `json:"locations" doc:"All locations where it failed."`
+	Locations []string  `json:"locations" doc:"All locations where the probe failed."`
 	From      time.Time `json:"from"`
-	To        time.Time `json:"to" doc:"Time of the last failure. A failure within the next 5 minutes, or three intervals if these are longer, belongs to the same incident."`
-	Ongoing   bool      `json:"ongoing" doc:"It is still failing."`
+	To        time.Time `json:"to" doc:"Time of the last failure. A failure within the next 5 minutes or three intervals, whichever is longer, belongs to the same incident."`
+	Ongoing   bool      `json:"ongoing" doc:"Whether the probe is still failing."`
 	Failures  int       `json:"failures"`
-	Class     string    `json:"class" doc:"Class of the first failure. The fields below are also about that one."`
+	Class     string    `json:"class" doc:"Class of the first failure. The following fields also describe that failure."`
 	Phase     string    `json:"phase" wide:"1"`
 	Message   string    `json:"message"`
-	Hint      string    `json:"hint,omitempty" wide:"1" doc:"What to do."`
+	Hint      string    `json:"hint,omitempty" wide:"1" doc:"Suggested action."`
 }
 
 const (

@@ -17,16 +17,16 @@ import (
 
 // LateDevices shows the devices of all probes together, for a chart and a short list.
 type LateDevices struct {
-	Devices int           `json:"devices" doc:"Number of devices, without those that are gone."`
-	Silent  int           `json:"silent" doc:"How many of them are silent or offline."`
-	Spread  []int         `json:"spread,omitempty" doc:"Number of devices by the time for which they have been silent, divided by the time for which they may be. Each entry covers a quarter of a doubling: the first up to 1/256, the 33rd from 1. Online devices count in the first. Absent if latest has all devices."`
+	Devices int           `json:"devices" doc:"Number of devices, excluding those that are gone."`
+	Silent  int           `json:"silent" doc:"Number of silent or offline devices."`
+	Spread  []int         `json:"spread,omitempty" doc:"Histogram of devices by time silent divided by the time allowed. Each bucket covers a quarter of a doubling: the first ends at 1/256 and the 33rd starts at 1. Online devices count in the first. Absent if latest lists all devices."`
 	Latest  []DeviceInfo  `json:"latest" doc:"The most overdue devices first."`
-	Shared  []CommonTrait `json:"shared,omitempty" doc:"What most of the silent devices have in common, and few of the others have."`
+	Shared  []CommonTrait `json:"shared,omitempty" doc:"Traits shared by most silent devices but by few of the others."`
 }
 
 type lateDevicesIn struct {
-	Probe string `query:"probe" doc:"Only those of this probe; * matches any part of a name. Empty: all."`
-	Match string `query:"match" doc:"Only those with this text in their name, ignoring case."`
+	Probe string `query:"probe" doc:"Only devices of this probe; * is a wildcard. Empty: all."`
+	Match string `query:"match" doc:"Only devices whose name contains this text, ignoring case."`
 	Limit int    `query:"limit" def:"50" doc:"Maximum number of devices to list, 1 to 1000."`
 }
 

@@ -12,10 +12,10 @@ import (
 type MaintenanceInfo struct {
 	From    time.Time `json:"from"`
 	To      time.Time `json:"to"`
-	Running bool      `json:"running" doc:"It is in progress."`
-	All     bool      `json:"all" doc:"It applies to all probes."`
+	Running bool      `json:"running" doc:"Whether the window is in progress."`
+	All     bool      `json:"all" doc:"Whether the window applies to all probes."`
 	Probes  []string  `json:"probes"`
-	Cron    string    `json:"cron,omitempty" wide:"1" doc:"When it repeats."`
+	Cron    string    `json:"cron,omitempty" wide:"1" doc:"Schedule of a recurring window."`
 }
 
 type maintenanceIn struct {

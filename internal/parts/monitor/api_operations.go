@@ -34,7 +34,7 @@ func (a *API) operations() []api.Operation {
 			"List devices monitored by probes, when each was last seen, and whether it is silent or offline.",
 			devices),
 		monitorOp(a, "forget-device", del, "/monitor/probes/{probe}/devices", api.Operate,
-			"Stop reporting a device that no longer exists. It counts again if it returns.", a.forgetDevice),
+			"Stop reporting a device that no longer exists. It is monitored again if it returns.", a.forgetDevice),
 		api.Op("late-devices", get, "/monitor/devices/late", api.Read,
 			"Count devices by how long they have been silent, and list the most overdue.", a.lateDevices),
 		monitorOp(a, "events", get, "/monitor/events", api.Read,
@@ -52,7 +52,7 @@ func (a *API) operations() []api.Operation {
 			"List service level objectives and their remaining error budgets.", objectives),
 		monitorOp(a, "silences", get, "/monitor/silences", api.Read, "List silences: periods in which some alerts are not sent.", silences),
 		monitorOp(a, "silence", post, "/monitor/silences", api.Operate,
-			"Silence matching alerts temporarily. Alerts that still fire afterwards are sent then.", silence),
+			"Silence matching alerts temporarily. Alerts still firing afterwards are then sent.", silence),
 		monitorOp(a, "end-silence", del, "/monitor/silences/{id}", api.Operate, "End a silence early.", endSilence),
 		monitorOp(a, "maintenance", get, "/monitor/maintenance", api.Read,
 			"List current and planned maintenance, at most 1000 windows.", maintenance),
@@ -92,8 +92,8 @@ func knownErrors() []api.KnownError {
 			Err: probe.ErrNoDevice, Status: http.StatusNotFound,
 			Hint: "`myelin ctl probe devices` lists them; for a device at another location, run this command at its agent",
 		},
-		{Err: probe.ErrListedDevice, Status: http.StatusConflict, Hint: "remove it from `devices` in the monitor's file, and reload"},
-		{Err: series.ErrCursor, Status: http.StatusBadRequest, Hint: "use next of the previous page"},
+		{Err: probe.ErrListedDevice, Status: http.StatusConflict, Hint: "remove it from `devices` in the monitor's file and reload"},
+		{Err: series.ErrCursor, Status: http.StatusBadRequest, Hint: "use the next value from the previous page"},
 		{Err: series.ErrTooMany, Status: http.StatusBadRequest, Hint: "use a longer step"},
 	}
 }

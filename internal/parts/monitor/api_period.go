@@ -11,9 +11,9 @@ import (
 
 // period selects runs by probe, location and time.
 type period struct {
-	Probe    string `query:"probe" doc:"Only this probe; * matches any part of a name. Empty: all."`
+	Probe    string `query:"probe" doc:"Only this probe; * is a wildcard. Empty: all."`
 	Location string `query:"location" doc:"Only this location."`
-	Label    string `query:"label" doc:"Only probes with this label, such as house=1; several separated by commas."`
+	Label    string `query:"label" doc:"Only probes with this label, such as house=1. Separate multiple labels with commas."`
 	api.Period
 }
 

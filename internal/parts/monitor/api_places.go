@@ -33,7 +33,7 @@ func (p *placeState) message() string {
 	case stateFailing:
 		return p.Last.Class.String() + " in phase " + p.Last.Phase.String() + ": " + p.Last.Message
 	case stateStale:
-		return "nothing has run since " + p.Last.Start.UTC().Format(time.RFC3339)
+		return "no runs since " + p.Last.Start.UTC().Format(time.RFC3339)
 	}
 	return ""
 }

@@ -16,20 +16,20 @@ type ProbeDetails struct {
 	Labels      map[string]string `json:"labels,omitempty"`
 	State       string            `json:"state" doc:"The same as in status."`
 	Maintained  bool              `json:"maintained"`
-	Interval    float64           `json:"interval_ms,omitempty" doc:"Time between two runs, in milliseconds."`
+	Interval    float64           `json:"interval_ms,omitempty" doc:"Interval between runs, in milliseconds."`
 	Cron        string            `json:"cron,omitempty" doc:"Schedule, instead of interval_ms."`
-	Jitter      float64           `json:"jitter_ms,omitempty" doc:"Largest random delay of a run."`
+	Jitter      float64           `json:"jitter_ms,omitempty" doc:"Maximum random delay of a run."`
 	Timeout     float64           `json:"timeout_ms" doc:"Time limit for a run."`
-	Next        time.Time         `json:"next,omitzero" doc:"Time of the next run here. Absent: there is none."`
-	StaleAfter  float64           `json:"stale_after_ms,omitempty" doc:"Age at which a result is outdated. Absent: never."`
-	Locations   []string          `json:"locations,omitempty" doc:"Where it runs. Absent: wherever the file is used."`
-	Publish     string            `json:"publish,omitempty" doc:"Topic that it publishes to. Absent: each run uses its own, or none."`
-	Subscribe   string            `json:"subscribe,omitempty" doc:"Topic filter that it subscribes to. Absent: each run uses its own, or none."`
+	Next        time.Time         `json:"next,omitzero" doc:"Time of the next run at this location. Absent if none is scheduled."`
+	StaleAfter  float64           `json:"stale_after_ms,omitempty" doc:"Age at which a result becomes stale. Absent: never."`
+	Locations   []string          `json:"locations,omitempty" doc:"Locations where the probe runs. Absent: wherever the file is used."`
+	Publish     string            `json:"publish,omitempty" doc:"Topic that the probe publishes to. Absent: each run uses its own topic, or none."`
+	Subscribe   string            `json:"subscribe,omitempty" doc:"Topic filter that the probe subscribes to. Absent: each run uses its own filter, or none."`
 	QoS         int               `json:"qos"`
 	Assert      []string          `json:"assert,omitempty" doc:"Conditions that must be true after a run."`
-	End         time.Time         `json:"certificate_end,omitzero" doc:"When the server's certificate expires. If locations see different ones, the first."`
-	Days        *int              `json:"certificate_days,omitempty" doc:"Days until then."`
-	Rules       []RuleInfo        `json:"rules" doc:"Alert rules and objectives that apply to it."`
+	End         time.Time         `json:"certificate_end,omitzero" doc:"When the server's certificate expires. If locations see different certificates, the earliest expiry."`
+	Days        *int              `json:"certificate_days,omitempty" doc:"Days until the certificate expires."`
+	Rules       []RuleInfo        `json:"rules" doc:"Alert rules and objectives that apply to the probe."`
 	Places      []PlaceInfo       `json:"places"`
 	RuleStatus
 }
@@ -38,8 +38,8 @@ type ProbeDetails struct {
 type RuleInfo struct {
 	Rule      string   `json:"rule"`
 	Objective bool     `json:"objective"`
-	When      string   `json:"when,omitempty" doc:"Its condition. An objective has none."`
-	Severity  string   `json:"severity,omitempty" doc:"Absent: it depends on how fast the error budget is spent."`
+	When      string   `json:"when,omitempty" doc:"The rule's condition. Objectives have no condition."`
+	Severity  string   `json:"severity,omitempty" doc:"Absent if the severity depends on the error budget's burn rate."`
 	Notify    []string `json:"notify,omitempty" doc:"Names of the receivers."`
 }
 
@@ -49,11 +49,11 @@ type PlaceInfo struct {
 	State    string             `json:"state" doc:"The same as in probes."`
 	Since    time.Time          `json:"since,omitzero"`
 	Last     time.Time          `json:"last,omitzero" doc:"Scheduled time of the last run."`
-	Key      string             `json:"key,omitempty" wide:"1" doc:"Key of that run, for the operation run."`
+	Key      string             `json:"key,omitempty" wide:"1" doc:"Key of that run, for use with the run operation."`
 	Message  string             `json:"message,omitempty"`
 	Hint     string             `json:"hint,omitempty" wide:"1"`
 	Phases   map[string]float64 `json:"phases_ms,omitempty" wide:"1" doc:"Duration of each completed phase."`
-	Values   map[string]float64 `json:"values,omitempty" wide:"1" doc:"Values from the payload and from the kind of probe."`
+	Values   map[string]float64 `json:"values,omitempty" wide:"1" doc:"Values from the payload and values specific to the probe kind."`
 	End      time.Time          `json:"certificate_end,omitzero" wide:"1"`
 }
 

@@ -14,18 +14,18 @@ import (
 type ProbeState struct {
 	Probe        string            `json:"probe"`
 	Location     string            `json:"location"`
-	State        string            `json:"state" doc:"ok, failing, stale (its last run is older than its schedule allows), new (it has not run yet) or paused."`
-	Since        time.Time         `json:"since,omitzero" doc:"When this state began. For stale: the last run."`
+	State        string            `json:"state" doc:"ok, failing, stale (the last run is older than the schedule allows), new (not run yet) or paused."`
+	Since        time.Time         `json:"since,omitzero" doc:"When this state started. For stale: the time of the last run."`
 	Last         time.Time         `json:"last,omitzero" wide:"1" doc:"Scheduled time of the last run."`
-	Availability *float64          `json:"availability" doc:"Percentage of the runs in the last 24 hours that succeeded, without maintenance. 100 if there were none."`
+	Availability *float64          `json:"availability" doc:"Percentage of runs in the last 24 hours that succeeded, excluding maintenance. 100 if there were no runs."`
 	Total        float64           `json:"total_ms" doc:"Duration of the last run in milliseconds, if it succeeded."`
-	Days         *int              `json:"certificate_days,omitempty" wide:"1" doc:"Days until the server's certificate expires, at the last run."`
-	Message      string            `json:"message,omitempty" doc:"Why the last run failed, since when the probe is stale, or what the kind value has found."`
+	Days         *int              `json:"certificate_days,omitempty" wide:"1" doc:"Days until the server's certificate expires, as of the last run."`
+	Message      string            `json:"message,omitempty" doc:"Why the last run failed, when the probe became stale, or what a probe of the kind value found."`
 	Description  string            `json:"description,omitempty" wide:"1"`
 	Kind         string            `json:"kind" wide:"1"`
 	Target       string            `json:"target" wide:"1"`
 	Labels       map[string]string `json:"labels,omitempty" wide:"1"`
-	Maintained   bool              `json:"maintained" wide:"1" doc:"It is in maintenance: no notifications are sent."`
+	Maintained   bool              `json:"maintained" wide:"1" doc:"The probe is in maintenance, so no notifications are sent."`
 	RuleStatus
 }
 

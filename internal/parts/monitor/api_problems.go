@@ -18,19 +18,19 @@ type ProblemInfo struct {
 	Probe       string            `json:"probe"`
 	Description string            `json:"description,omitempty" wide:"1"`
 	Labels      map[string]string `json:"labels,omitempty" wide:"1"`
-	State       string            `json:"state" doc:"failing, stale (the last run is older than its schedule allows) or alert (it works, but an alert fires, for example for slow runs)."`
-	Severity    string            `json:"severity,omitempty" doc:"Highest severity of the firing alerts: critical or warning. Absent: no alert fires."`
-	Since       time.Time         `json:"since" doc:"When it began at the first location."`
+	State       string            `json:"state" doc:"failing, stale (the last run is older than the schedule allows) or alert (the probe works, but an alert is firing, for example for slow runs)."`
+	Severity    string            `json:"severity,omitempty" doc:"Highest severity of the firing alerts: critical or warning. Absent if no alert is firing."`
+	Since       time.Time         `json:"since" doc:"When the problem started at the first location."`
 	Locations   []string          `json:"locations" doc:"Affected locations. For state alert: where the probe runs."`
 	Works       []string          `json:"works_at,omitempty" wide:"1" doc:"Locations where the probe works."`
-	Class       string            `json:"class,omitempty" wide:"1" doc:"Class of the last failure at the location that failed first. Phase, cause and hint are about the same failure."`
+	Class       string            `json:"class,omitempty" wide:"1" doc:"Class of the last failure at the location that failed first. Phase, cause and hint describe the same failure."`
 	Phase       string            `json:"phase,omitempty" wide:"1"`
 	Cause       string            `json:"cause"`
-	Hint        string            `json:"hint,omitempty" wide:"1" doc:"What to do."`
-	Notified    []string          `json:"notified,omitempty" doc:"The receivers at which its last notification has arrived."`
-	Undelivered []string          `json:"undelivered,omitempty" doc:"The receivers that lack it: it waits, fails or was given up. deliveries says why."`
-	At          time.Time         `json:"notified_at,omitzero" wide:"1" doc:"When a notification last arrived."`
-	Quiet       bool              `json:"quiet" wide:"1" doc:"No notifications are sent, because the probe is in maintenance, or each of its alerts is silenced or explained by another one."`
+	Hint        string            `json:"hint,omitempty" wide:"1" doc:"Suggested action."`
+	Notified    []string          `json:"notified,omitempty" doc:"Receivers that got the last notification."`
+	Undelivered []string          `json:"undelivered,omitempty" doc:"Receivers whose notification is queued, failing or abandoned. See deliveries for the reason."`
+	At          time.Time         `json:"notified_at,omitzero" wide:"1" doc:"When a notification was last delivered."`
+	Quiet       bool              `json:"quiet" wide:"1" doc:"Notifications are suppressed because the probe is in maintenance, or each of its alerts is silenced or explained by another alert."`
 	Alerts      []string          `json:"alerts,omitempty" wide:"1" doc:"Names of the firing alerts."`
 	Concerned
 }

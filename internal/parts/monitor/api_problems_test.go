@@ -76,7 +76,7 @@ func TestProblems(t *testing.T) {
 		},
 		"stale": {
 			places: []monitor.Place{at("attic", h, 20*m, probe.FailTimeout)},
-			want:   "stale [attic] works at []  since 20m0s: , nothing has run since 2026-12-20T11:40:00Z, ; [] quiet false",
+			want:   "stale [attic] works at []  since 20m0s: , no runs since 2026-12-20T11:40:00Z, ; [] quiet false",
 		},
 		"fails here, dead there": {
 			places: []monitor.Place{at("attic", h, 20*m, probe.OK), at("cellar", m, s, probe.FailDNS)},

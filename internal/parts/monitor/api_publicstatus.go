@@ -71,7 +71,7 @@ func (a *API) showsStatus(ctx context.Context) bool { return a.published || api.
 // serveStatus serves the status page and its badges.
 func (a *API) serveStatus(s *api.Server, w http.ResponseWriter, r *http.Request) {
 	if !a.showsStatus(r.Context()) {
-		api.Refuse(w, api.NotFound("the status page is not public", "write `open: [status]` into section http of the configuration"))
+		api.Refuse(w, api.NotFound("the status page is not public", "add `open: [status]` to the http section of the configuration"))
 		return
 	}
 	page, html, err := a.currentStatus(r.Context(), s)
@@ -90,7 +90,7 @@ func (a *API) serveStatus(s *api.Server, w http.ResponseWriter, r *http.Request)
 	}
 	service, known := page.Find(r.URL.Query().Get("service"))
 	if !known {
-		api.Refuse(w, api.NotFound("the status page has no such service", "give its title as service=TITLE"))
+		api.Refuse(w, api.NotFound("the status page has no such service", "specify its title as service=TITLE"))
 		return
 	}
 	text := web.Badge(service.Title, service.State, service.State)

@@ -12,8 +12,8 @@ import (
 
 // MatchInfo is a value of a device that a rule objects to.
 type MatchInfo struct {
-	Device   string    `json:"device" doc:"Its name under this rule, as forget-device takes it."`
-	DeviceID string    `json:"device_id,omitempty" doc:"Its ID in the list of devices, if known."`
+	Device   string    `json:"device" doc:"Device name under this rule, as accepted by forget-device."`
+	DeviceID string    `json:"device_id,omitempty" doc:"ID in the device list, if known."`
 	Topic    string    `json:"topic"`
 	Field    string    `json:"field,omitempty" doc:"Absent: the value is the whole payload."`
 	Key      string    `json:"key,omitempty" doc:"Identifies a discovered value."`
@@ -25,9 +25,9 @@ type MatchInfo struct {
 
 // Concerned names the devices that a probe or an alert is about.
 type Concerned struct {
-	DeviceID string      `json:"device_id,omitempty" show:"json" doc:"ID of the device, if it is about only one."`
+	DeviceID string      `json:"device_id,omitempty" show:"json" doc:"Device ID, if only one device is concerned."`
 	Matching int         `json:"matching,omitempty" show:"json" doc:"For the kind value: the number of devices that match."`
-	Matches  []MatchInfo `json:"matches,omitempty" show:"json" doc:"The newest 20 matches."`
+	Matches  []MatchInfo `json:"matches,omitempty" show:"json" doc:"The 20 most recent matches."`
 }
 
 // concerned describes the devices of a probe. id is that of the probe's own device, or "".
@@ -52,9 +52,9 @@ func (m Monitoring) concernedBy(name string, f *probe.Finding) Concerned {
 
 // RuleStatus is the state of a probe of the kind value. For a watch it has only the device.
 type RuleStatus struct {
-	Condition string `json:"condition,omitempty" wide:"1" doc:"For the kind value: when it alerts, in words."`
+	Condition string `json:"condition,omitempty" wide:"1" doc:"For the kind value: the alert condition, in words."`
 	Status    string `json:"status,omitempty" wide:"1" doc:"For the kind value: no value seen yet, ok, matches or failing."`
-	Problem   string `json:"problem,omitempty" wide:"1" doc:"For the kind value: why its last run failed. From watch-device: how many detectors remain without a watch."`
+	Problem   string `json:"problem,omitempty" wide:"1" doc:"For the kind value: why the last run failed. From watch-device: how many detectors still have no watch."`
 	Concerned
 }
 

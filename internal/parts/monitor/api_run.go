@@ -34,7 +34,7 @@ func readRunKey(text string) (k runKey, err error) {
 	parts := strings.SplitN(string(b), separator, 3)
 	at, errTime := strconv.ParseInt(parts[0], 36, 64)
 	if err != nil || errTime != nil || len(parts) != 3 {
-		return k, api.BadRequest(fmt.Sprintf("%.100q is not the key of a run", text), "`myelin ctl run list --json` shows the keys")
+		return k, api.BadRequest(fmt.Sprintf("%.100q is not a valid run key", text), "`myelin ctl run list --json` shows the keys")
 	}
 	return runKey{series.Series{Probe: parts[2], Location: parts[1]}, at}, nil
 }
@@ -42,8 +42,8 @@ func readRunKey(text string) (k runKey, err error) {
 // RunDetails is a stored run, together with the probe's typical durations and the keys of the adjacent runs.
 type RunDetails struct {
 	RunInfo
-	Usual   map[string]float64 `json:"usual_ms,omitempty" doc:"Usual duration of each phase: the median of the probe at this location in the week before the run."`
-	Earlier string             `json:"earlier,omitempty" doc:"Key of the previous run of the probe at this location. Absent: the history has none."`
+	Usual   map[string]float64 `json:"usual_ms,omitempty" doc:"Typical duration of each phase: the probe's median at this location in the week before the run."`
+	Earlier string             `json:"earlier,omitempty" doc:"Key of the probe's previous run at this location. Absent if the history has no earlier run."`
 	Later   string             `json:"later,omitempty" doc:"Key of the next run."`
 }
 
@@ -66,7 +66,7 @@ func run(_ context.Context, m Monitoring, in *runIn) (RunDetails, error) {
 	}
 	if found == nil {
 		return RunDetails{}, api.NotFound("this run is not in the history",
-			"it keeps runs for 48 hours, and failed ones for 30 days, unless `keep` says otherwise")
+			"runs are kept for 48 hours and failed runs for 30 days, unless `keep` overrides this")
 	}
 	x := RunDetails{RunInfo: storedInfo(m, found)}
 	earlier, errEarlier := k.next(m, at.Add(-series.DefaultFailed), at, false)

@@ -14,8 +14,8 @@ import (
 
 type runNowIn struct {
 	Probe    string        `path:"probe" doc:"Name of the probe."`
-	Location string        `query:"location" doc:"Location where it runs now. At an agent, the probe must be in the agent's own file. Empty: here, or if it runs only at agents, at one where it fails."`
-	Timeout  time.Duration `query:"timeout" def:"40s" doc:"Longest wait for an agent, 1s to 50s."`
+	Location string        `query:"location" doc:"Location to run the probe at. For an agent, the probe must be in the agent's own file. Empty: this monitor or, if the probe runs only on agents, an agent where it is failing."`
+	Timeout  time.Duration `query:"timeout" def:"40s" doc:"Maximum time to wait for an agent, 1s to 50s."`
 }
 
 // maxRunTime is the longest wait for a run at an agent. It leaves time to respond within the HTTP server's time limit.
@@ -63,7 +63,7 @@ func runNow(ctx context.Context, m Monitoring, in *runNowIn) (RunInfo, error) {
 		err = api.Problem{
 			Status: http.StatusGatewayTimeout,
 			Detail: err.Error(),
-			Hint:   "give it more time with timeout; `myelin ctl probe agents` shows whether it is connected",
+			Hint:   "increase timeout; `myelin ctl probe agents` shows whether it is connected",
 		}
 	}
 	return infoOf(&r), err

@@ -13,32 +13,32 @@ import (
 
 // RunInfo is one run of a probe.
 type RunInfo struct {
-	Key       string             `json:"key,omitempty" wide:"1" doc:"Key of the run, for the operation run. Absent: the run is not in the history."`
+	Key       string             `json:"key,omitempty" wide:"1" doc:"Key of the run, for use with the run operation. Absent if the run is not in the history."`
 	Scheduled time.Time          `json:"scheduled"`
 	Probe     string             `json:"probe"`
 	Location  string             `json:"location"`
 	Class     string             `json:"class" doc:"ok, missed, or the kind of failure. While a test is in progress: running."`
-	Phase     string             `json:"phase,omitempty" doc:"Phase in which it failed."`
+	Phase     string             `json:"phase,omitempty" doc:"Phase in which the run failed."`
 	Code      *uint8             `json:"code,omitempty" wide:"1" doc:"Reason code from the server, if there was one."`
 	Message   string             `json:"message,omitempty"`
 	Hint      string             `json:"hint,omitempty" wide:"1"`
-	Total     float64            `json:"total_ms" doc:"Duration. 0 if it failed."`
-	Failed    float64            `json:"failed_after_ms,omitempty" wide:"1" doc:"Duration, if it failed."`
+	Total     float64            `json:"total_ms" doc:"Duration, or 0 if the run failed."`
+	Failed    float64            `json:"failed_after_ms,omitempty" wide:"1" doc:"Duration, if the run failed."`
 	Late      float64            `json:"late_ms" wide:"1" doc:"Delay after the scheduled time."`
-	Kind      string             `json:"kind,omitempty" wide:"1" doc:"Kind of the probe."`
+	Kind      string             `json:"kind,omitempty" wide:"1" doc:"Probe kind."`
 	Version   string             `json:"mqtt_version,omitempty" wide:"1"`
 	Target    string             `json:"target" wide:"1"`
 	Address   string             `json:"address,omitempty" wide:"1"`
-	Excluded  string             `json:"excluded,omitempty" wide:"1" doc:"Why it does not count for the availability: maintenance, or purged."`
+	Excluded  string             `json:"excluded,omitempty" wide:"1" doc:"Why the run is excluded from availability: maintenance or purged."`
 	Phases    map[string]float64 `json:"phases_ms,omitempty" wide:"1" doc:"Duration of each completed phase."`
-	Begins    map[string]float64 `json:"phase_begins_ms,omitempty" wide:"1" doc:"Start of each of these phases, counted from the start of the run."`
+	Begins    map[string]float64 `json:"phase_begins_ms,omitempty" wide:"1" doc:"Start of each of these phases, relative to the start of the run."`
 	Publish   int                `json:"publish_size" wide:"1" doc:"Payload bytes sent."`
 	Subscribe int                `json:"subscribe_size" wide:"1" doc:"Payload bytes received."`
-	Days      *int               `json:"certificate_days,omitempty" wide:"1" doc:"Days until the first certificate of the server's chain expires."`
+	Days      *int               `json:"certificate_days,omitempty" wide:"1" doc:"Days until the first certificate in the server's chain expires."`
 	Authority string             `json:"certificate_authority,omitempty" wide:"1" doc:"Name of that certificate, unless it is the server's own."`
-	Values    map[string]float64 `json:"values,omitempty" wide:"1" doc:"Values from the payload and from the kind of probe."`
-	Packets   []string           `json:"packets,omitempty" wide:"1" doc:"Packets of the run as text, if it failed, was started by hand, or is the last one of its probe and location."`
-	Trace     []PacketInfo       `json:"trace,omitempty" wide:"1" show:"json" doc:"The same as objects."`
+	Values    map[string]float64 `json:"values,omitempty" wide:"1" doc:"Values from the payload and values specific to the probe kind."`
+	Packets   []string           `json:"packets,omitempty" wide:"1" doc:"The run's packets as text, if it failed, was started manually, or is the latest run of its probe and location."`
+	Trace     []PacketInfo       `json:"trace,omitempty" wide:"1" show:"json" doc:"The same packets as objects."`
 }
 
 // Fails implements api.Verdict.
@@ -46,9 +46,9 @@ func (r RunInfo) Fails() bool { return r.Class != probe.OK.String() }
 
 // PacketInfo is a packet of a run, or the end of a connection.
 type PacketInfo struct {
-	At         float64 `json:"at_ms" doc:"Time from the start of the run."`
-	Connection int     `json:"connection" doc:"Number of the connection, from 1."`
-	Sent       bool    `json:"sent" doc:"true: sent by the probe; false: by the server."`
+	At         float64 `json:"at_ms" doc:"Time since the start of the run."`
+	Connection int     `json:"connection" doc:"Connection number, starting at 1."`
+	Sent       bool    `json:"sent" doc:"true if sent by the probe, false if sent by the server."`
 	Size       int     `json:"size" unit:"bytes"`
 	Phase      string  `json:"phase,omitempty" doc:"Current phase."`
 	Text       string  `json:"text"`
@@ -143,8 +143,8 @@ func phaseAt(r *probe.Result, last string, at time.Duration) string {
 
 type runsIn struct {
 	period
-	Failed bool   `query:"failed" doc:"Only those that failed."`
-	Class  string `query:"class" doc:"Only those with this result: ok, missed, or a class of failure such as timeout; several separated by commas."`
+	Failed bool   `query:"failed" doc:"Only failed runs."`
+	Class  string `query:"class" doc:"Only runs with this result: ok, missed or a failure class such as timeout. Separate multiple values with commas."`
 	api.Paging
 }
 

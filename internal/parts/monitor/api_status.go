@@ -14,18 +14,18 @@ import (
 
 // Status is the content of a status page.
 type Status struct {
-	State     string        `json:"state" doc:"ok, some (some services fail) or down (all fail)."`
+	State     string        `json:"state" doc:"ok, some (some services are failing) or down (all are failing)."`
 	Services  []ServiceInfo `json:"services"`
 	Incidents []Incident    `json:"incidents" doc:"The last 100 incidents, newest first."`
 }
 
 // ServiceInfo describes a service on the status page. A service is one probe, summarized over all its locations.
 type ServiceInfo struct {
-	Group        string    `json:"group" doc:"The label group of the probe."`
+	Group        string    `json:"group" doc:"The probe's group label."`
 	Probe        string    `json:"probe"`
 	Description  string    `json:"description,omitempty" wide:"1"`
 	State        string    `json:"state" doc:"ok, failing (at one or more locations), maintained, stale (the last run anywhere is older than its schedule allows), new or paused."`
-	Availability float64   `json:"availability" doc:"Percent, of 90 days. -1: no runs."`
+	Availability float64   `json:"availability" doc:"Availability over 90 days, in percent. -1: no runs."`
 	Days         []float64 `json:"days" wide:"1" doc:"Availability on each of the last 90 days in percent, oldest first. -1: no runs."`
 }
 

@@ -15,8 +15,8 @@ import (
 
 // PeriodFigure summarizes the runs in a period that ends now, or in the preceding period of the same length.
 type PeriodFigure struct {
-	Period string `json:"period" doc:"As in the parameter periods."`
-	Before bool   `json:"before" doc:"true: the period of the same length before it."`
+	Period string `json:"period" doc:"As given in the periods parameter."`
+	Before bool   `json:"before" doc:"true for the preceding period of the same length."`
 	Figure
 }
 
@@ -27,9 +27,9 @@ func (p PeriodFigure) InWords() any {
 }
 
 type summaryIn struct {
-	Probe    string `query:"probe" doc:"Only this probe; * matches any part of a name. Empty: all."`
+	Probe    string `query:"probe" doc:"Only this probe; * is a wildcard. Empty: all."`
 	Location string `query:"location" doc:"Only this location."`
-	Label    string `query:"label" doc:"Only probes with this label, such as house=1; several separated by commas."`
+	Label    string `query:"label" doc:"Only probes with this label, such as house=1. Separate multiple labels with commas."`
 	Periods  string `query:"periods" def:"1h,24h,7d,30d" doc:"Lengths of the periods, separated by commas."`
 }
 

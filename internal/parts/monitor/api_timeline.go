@@ -18,32 +18,32 @@ type Timeline struct {
 	From   time.Time  `json:"from" doc:"Start of the first step."`
 	Step   float64    `json:"step_ms" doc:"Length of a step."`
 	Steps  int        `json:"steps"`
-	Limits []float64  `json:"spread_ms,omitempty" show:"json" doc:"Upper limits of the durations in spread. The last row also has all longer ones."`
-	Groups []TimeLine `json:"groups" doc:"One for each group with runs."`
+	Limits []float64  `json:"spread_ms,omitempty" show:"json" doc:"Upper bounds of the duration buckets in spread. The last row also includes all longer durations."`
+	Groups []TimeLine `json:"groups" doc:"One entry for each group that has runs."`
 }
 
 // TimeLine is the timeline of a group. Each list has one value for each step.
 type TimeLine struct {
 	Of           string               `json:"of" doc:"The group, as in figures."`
-	By           map[string]string    `json:"by,omitempty" wide:"1" doc:"The same, by name."`
-	Runs         uint64               `json:"runs" doc:"All runs of the period."`
+	By           map[string]string    `json:"by,omitempty" wide:"1" doc:"The same values, keyed by name."`
+	Runs         uint64               `json:"runs" doc:"All runs in the period."`
 	Errors       uint64               `json:"errors"`
-	Availability float64              `json:"availability" doc:"Percent of the runs that succeeded, without maintenance and purged runs."`
-	OK           []uint64             `json:"ok,omitempty" show:"json" doc:"Runs that succeeded. Absent, here and below: 0 in all steps."`
+	Availability float64              `json:"availability" doc:"Percentage of runs that succeeded, excluding maintenance and purged runs."`
+	OK           []uint64             `json:"ok,omitempty" show:"json" doc:"Successful runs. This list and the following ones are absent if they are 0 in every step."`
 	Failed       []uint64             `json:"failed,omitempty" show:"json" doc:"Runs that failed."`
-	Excluded     []uint64             `json:"excluded,omitempty" show:"json" doc:"Runs in maintenance, and purged ones. They are in none of the other lists."`
+	Excluded     []uint64             `json:"excluded,omitempty" show:"json" doc:"Purged runs and runs during maintenance. These are not counted in the other lists."`
 	Missed       []uint64             `json:"missed,omitempty" show:"json" doc:"Scheduled runs that could not start in time."`
-	P50          []float64            `json:"p50,omitempty" show:"json" doc:"Median duration of successful runs in milliseconds. 0, here and below: there were none."`
+	P50          []float64            `json:"p50,omitempty" show:"json" doc:"Median duration of successful runs in milliseconds. Here and below, 0 means no successful runs."`
 	P95          []float64            `json:"p95,omitempty" show:"json"`
 	P99          []float64            `json:"p99,omitempty" show:"json"`
 	Phases       map[string][]float64 `json:"phases_ms,omitempty" show:"json" doc:"Median duration of each phase."`
-	Spread       [][]uint64           `json:"spread,omitempty" show:"json" doc:"For each step, the number of successful runs by duration. The limits are in spread_ms. Empty: there were none."`
+	Spread       [][]uint64           `json:"spread,omitempty" show:"json" doc:"For each step, the number of successful runs by duration. The bounds are in spread_ms. Empty: no successful runs."`
 }
 
 type timelineIn struct {
 	period
-	By        string        `query:"by" doc:"Group by probe, location, or the name of a label; several separated by commas, such as probe,location. Empty: one group."`
-	Step      time.Duration `query:"step" def:"15m" doc:"Length of a step in whole minutes. The first step begins at a multiple of it, in UTC."`
+	By        string        `query:"by" doc:"Group by probe, location or a label name. Separate multiple values with commas, such as probe,location. Empty: one group."`
+	Step      time.Duration `query:"step" def:"15m" doc:"Step length in whole minutes. The first step starts at a multiple of this length, in UTC."`
 	Durations bool          `query:"durations" doc:"Add percentiles of the duration."`
 	Phases    bool          `query:"phases" doc:"Add the median duration of each phase."`
 	Spread    bool          `query:"spread" doc:"Add the number of runs by duration, for a heat map."`
@@ -101,7 +101,7 @@ func timeline(ctx context.Context, m Monitoring, in *timelineIn) (Timeline, erro
 		g.add(i, x.Steps, f)
 	})
 	if left < 0 {
-		return x, api.BadRequest("the answer has too many steps", "use a longer step or fewer groups")
+		return x, api.BadRequest("the response has too many steps", "use a longer step or fewer groups")
 	}
 	if err := errors.Join(err, ctx.Err()); err != nil {
 		return x, err

@@ -26,13 +26,13 @@ func (a *API) watchlistOperations() []api.Operation {
 		watchlistOp(a, "test-probe", post, "/monitor/stored-probes/test", "Run a probe once, without storing it.", testProbe),
 		watchlistOp(a, "add-probe", post, "/monitor/stored-probes",
 			"Add a probe. It starts immediately and alerts when it fails.", addProbe),
-		watchlistOp(a, "remove-probe", del, "/monitor/stored-probes/{probe}", "Remove a stored probe. Its history stays.", removeProbe),
+		watchlistOp(a, "remove-probe", del, "/monitor/stored-probes/{probe}", "Remove a stored probe. Its history is kept.", removeProbe),
 		watchlistOp(a, "receivers", get, "/monitor/receivers",
 			"List alert receivers from the store and the configuration file.", receivers),
 		watchlistOp(a, "test-receiver", post, "/monitor/receivers/test",
 			"Send a test message to a receiver without saving the receiver.", testReceiver),
 		watchlistOp(a, "add-receiver", post, "/monitor/receivers",
-			"Add an alert receiver. It gets the alerts of all rules that name no receivers.", addReceiver),
+			"Add an alert receiver. It gets alerts from all rules that do not specify receivers.", addReceiver),
 		watchlistOp(a, "remove-receiver", del, "/monitor/receivers/{receiver}", "Remove a stored receiver.", removeReceiver),
 	}
 }
@@ -62,7 +62,7 @@ func withWatchlist[Out any](ctx context.Context, a *API, f func(watcher) (Out, e
 	if a.Watchlist == nil {
 		return out, api.Problem{
 			Status: http.StatusConflict, Detail: "only a broker with a data directory can store probes and receivers",
-			Hint: "write them into the monitor's file, and reload",
+			Hint: "add them to the monitor's file and reload",
 		}
 	}
 	defer m.Service.Refresh()
@@ -97,16 +97,16 @@ type StoredProbe struct {
 	Probe     string   `json:"probe"`
 	Kind      string   `json:"kind"`
 	Target    string   `json:"target,omitempty" doc:"Absent: this broker."`
-	Interval  float64  `json:"interval_ms" doc:"Time between two runs, in milliseconds."`
+	Interval  float64  `json:"interval_ms" doc:"Interval between runs, in milliseconds."`
 	Publish   string   `json:"publish,omitempty" wide:"1"`
 	Subscribe string   `json:"subscribe,omitempty"`
 	Silent    float64  `json:"silent_ms,omitempty" wide:"1" doc:"How long a device may be silent or offline."`
-	Device    string   `json:"device,omitempty" wide:"1" doc:"The user whose device it watches. For the kind value: the ID of its device."`
+	Device    string   `json:"device,omitempty" wide:"1" doc:"The user whose device the probe watches. For the kind value: the device ID."`
 	Username  string   `json:"username,omitempty" wide:"1"`
 	Retained  bool     `json:"retained,omitempty" wide:"1"`
 	Insecure  bool     `json:"insecure,omitempty" wide:"1"`
-	Secrets   []string `json:"secrets,omitempty" wide:"1" doc:"The parameters whose stored values are not shown, or only in part."`
-	Unused    string   `json:"unused,omitempty" doc:"Why it does not run. Absent: it runs."`
+	Secrets   []string `json:"secrets,omitempty" wide:"1" doc:"Parameters whose stored values are fully or partly hidden."`
+	Unused    string   `json:"unused,omitempty" doc:"Why the probe is not running. Absent if it is running."`
 	Field     []string `json:"field,omitempty" wide:"1"`
 	Above     *float64 `json:"above,omitempty" show:"json"`
 	Below     *float64 `json:"below,omitempty" show:"json"`
@@ -151,21 +151,21 @@ type newProbeIn struct {
 	Name      string          `json:"name" use:"argreq" doc:"Name of the probe."`
 	Kind      string          `json:"kind,omitempty" def:"roundtrip" enum:"roundtrip,connect,publish,subscribe,request,qos,retained,session,shared,will,tls,silence,online,value" doc:"What to test."`
 	Target    serverURL       `json:"target,omitempty" doc:"URL of the server, such as mqtts://broker.example. Empty: this broker."`
-	Interval  string          `json:"interval,omitempty" doc:"Time between two runs. Empty: 1m, or 10s for the kind value."`
-	Publish   string          `json:"publish,omitempty" doc:"Topic to publish to. Empty: one for each run."`
-	Subscribe string          `json:"subscribe,omitempty" doc:"Topic filter to subscribe to. Empty: the topic that it publishes to."`
+	Interval  string          `json:"interval,omitempty" doc:"Interval between runs. Empty: 1m, or 10s for the kind value."`
+	Publish   string          `json:"publish,omitempty" doc:"Topic to publish to. Empty: a unique topic for each run."`
+	Subscribe string          `json:"subscribe,omitempty" doc:"Topic filter to subscribe to. Empty: the publish topic."`
 	Payload   string          `json:"payload,omitempty" doc:"The message to publish."`
-	Retained  bool            `json:"retained,omitempty" doc:"For the kind subscribe: take the retained message."`
+	Retained  bool            `json:"retained,omitempty" doc:"For the kind subscribe: accept the retained message."`
 	Silent    string          `json:"silent,omitempty" doc:"For the kinds silence and online: how long a device may be silent or offline, such as 10m. For the kind value: how long a value may go without an update."`
 	Device    string          `json:"device,omitempty" doc:"For the kinds silence, online and value: all topics belong to this one device."`
-	Username  string          `json:"username,omitempty" doc:"User name. Empty: none, or at this broker that of its monitor."`
+	Username  string          `json:"username,omitempty" doc:"User name. Empty: none or, on this broker, the monitor's own user."`
 	Password  api.SecretParam `json:"password,omitempty" doc:"Password."`
 	Insecure  bool            `json:"insecure,omitempty" doc:"Accept any certificate."`
-	Field     []string        `json:"field,omitempty" doc:"For the kind value: path of a value, such as ENERGY.Power. Empty: the whole payload. * goes with is alarm, or is low battery."`
+	Field     []string        `json:"field,omitempty" doc:"For the kind value: path of a value, such as ENERGY.Power. Empty: the whole payload. * requires the is parameter to be alarm or low battery."`
 	Above     string          `json:"above,omitempty" doc:"For the kind value: alert if the value is above this number."`
 	Below     string          `json:"below,omitempty" doc:"For the kind value: alert if the value is below this number."`
-	Is        string          `json:"is,omitempty" doc:"For the kind value: alert if the value is this, such as true."`
-	For       string          `json:"for,omitempty" doc:"With above, below or is: how long that must last, such as 10m. Empty: alert at once."`
+	Is        string          `json:"is,omitempty" doc:"For the kind value: alert if the value equals this, such as true."`
+	For       string          `json:"for,omitempty" doc:"With above, below or is: how long the condition must last, such as 10m. Empty: alert immediately."`
 	Severity  string          `json:"severity,omitempty" doc:"For the kind value: critical or warning. Empty: critical."`
 }
 
@@ -203,7 +203,7 @@ func testProbe(ctx context.Context, w watcher, in *newProbeIn) (RunInfo, error) 
 }
 
 type replaceIn struct {
-	Replace bool `json:"replace,omitempty" doc:"Replace a stored one of this name. None of its settings and secrets remain."`
+	Replace bool `json:"replace,omitempty" doc:"Replace a stored entry with the same name, discarding all its settings and secrets."`
 }
 
 type addProbeIn struct {
@@ -278,16 +278,16 @@ func removeProbe(ctx context.Context, w watcher, in *probeIn) (api.RemovedName, 
 // Receiver is a receiver of alerts, without its secrets.
 type Receiver struct {
 	Receiver string   `json:"receiver"`
-	Stored   bool     `json:"stored" doc:"It is in the store. Otherwise it is in the monitor's file, and has no kind and server here."`
+	Stored   bool     `json:"stored" doc:"Whether the receiver is in the store. Otherwise it is in the monitor's file, and its kind and server are omitted."`
 	Kind     string   `json:"kind,omitempty"`
-	Server   string   `json:"server,omitempty" doc:"Host and port. The rest of its URL is not shown."`
+	Server   string   `json:"server,omitempty" doc:"Host and port. The rest of the URL is hidden."`
 	Username string   `json:"username,omitempty" wide:"1"`
 	From     string   `json:"from,omitempty" wide:"1"`
 	To       []string `json:"to,omitempty" wide:"1"`
 	Chat     string   `json:"chat,omitempty" wide:"1"`
-	Secrets  []string `json:"secrets,omitempty" wide:"1" doc:"The parameters whose stored values are not shown, or only in part."`
-	Rules    []string `json:"rules,omitempty" doc:"The rules whose alerts it gets."`
-	Unused   string   `json:"unused,omitempty" doc:"Why it is not in effect. Absent: it is."`
+	Secrets  []string `json:"secrets,omitempty" wide:"1" doc:"Parameters whose stored values are fully or partly hidden."`
+	Rules    []string `json:"rules,omitempty" doc:"Rules that send alerts to this receiver."`
+	Unused   string   `json:"unused,omitempty" doc:"Why the receiver is inactive. Absent if it is active."`
 }
 
 func secretsOf(x monitor.Receiver) []string {
@@ -317,13 +317,13 @@ func receivers(_ context.Context, w watcher, _ *api.None) (page api.Page[Receive
 
 type newReceiverIn struct {
 	Name     string          `json:"name" use:"argreq" doc:"Name of the receiver."`
-	Kind     string          `json:"kind" use:"req" enum:"ntfy,telegram,home_assistant,slack,email,webhook,pagerduty,alertmanager,mqtt" doc:"How it gets alerts."`
-	URL      api.SecretParam `json:"url,omitempty" doc:"Its URL, which is often a secret. For email: host:port of the SMTP server. For pagerduty and telegram it may be empty."`
-	Secret   api.SecretParam `json:"secret,omitempty" doc:"The token for ntfy, telegram and home_assistant, the key for pagerduty, the password for email and mqtt, or what signs a webhook."`
+	Kind     string          `json:"kind" use:"req" enum:"ntfy,telegram,home_assistant,slack,email,webhook,pagerduty,alertmanager,mqtt" doc:"How alerts are delivered."`
+	URL      api.SecretParam `json:"url,omitempty" doc:"Receiver URL, which is often a secret. For email: host:port of the SMTP server. Optional for pagerduty and telegram."`
+	Secret   api.SecretParam `json:"secret,omitempty" doc:"The token for ntfy, telegram and home_assistant, the key for pagerduty, the password for email and mqtt, or the signing secret for a webhook."`
 	Username string          `json:"username,omitempty" doc:"User name, for email and mqtt."`
 	From     string          `json:"from,omitempty" doc:"Sender, for email."`
 	To       []string        `json:"to,omitempty" doc:"Recipient, for email."`
-	Chat     string          `json:"chat,omitempty" doc:"Number of the chat, or @name of the channel, for telegram. CHAT/7 is its topic 7."`
+	Chat     string          `json:"chat,omitempty" doc:"Chat ID or channel @name, for telegram. CHAT/7 selects topic 7 in the chat."`
 }
 
 func (in *newReceiverIn) receiver() monitor.Receiver {

@@ -27,9 +27,9 @@ func monitorCommand(p part.Program) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "monitor",
 		Short: "Run scheduled probes, store the results and send alerts",
-		Long: "Run the probes of a file on their schedules until SIGTERM or SIGINT, keep all results, send alerts, and log when a probe\n" +
-			"starts to fail or recovers. `myelin probe` runs a single probe, and docs/tasks/monitoring.md describes the file.\n" +
-			"SIGHUP reads the file again; an error changes nothing.",
+		Long: "Run the probes in a file on their schedules until SIGTERM or SIGINT, store all results, send alerts, and log when a\n" +
+			"probe starts to fail or recovers. `myelin probe` runs a single probe, and docs/tasks/monitoring.md describes the file.\n" +
+			"SIGHUP reloads the file. If the file has errors, the current configuration stays in effect.",
 		Example: "  myelin monitor --config monitor.yaml\n" +
 			"  myelin monitor --config monitor.yaml --check\n" +
 			"  myelin monitor --config monitor.yaml --agent --location attic --hub mqtts://hub.example",
@@ -42,7 +42,7 @@ func monitorCommand(p part.Program) *cobra.Command {
 			m := newRunner(o)
 			cfg, err := background.Await(c.Context(), m.read)
 			if err == nil && agent && cfg.Hub == nil {
-				err = cli.Usage("an agent needs a hub", "name its broker with --hub, or `hub` in the file")
+				err = cli.Usage("an agent needs a hub", "specify the hub's broker with --hub, or with `hub` in the file")
 			}
 			log := daemon.NewLog(c.ErrOrStderr(), format, daemon.Levels()[level])
 			defer log.Close()
@@ -64,10 +64,10 @@ func monitorCommand(p part.Program) *cobra.Command {
 	g := cli.NewGroup(c, "Monitoring")
 	g.File(&file, "config", "", "YAML `file` with the probes")
 	g.Toggle(&check, "check", "", "check the file and the connection to the hub, and exit")
-	g.Toggle(&agent, "agent", "", "run the probes, and send the results to a hub")
+	g.Toggle(&agent, "agent", "", "run the probes and send the results to a hub")
 	g.Text(&hub, "hub", "", "`URL` of the hub's broker, such as mqtts://hub.example")
-	g.Text(&location, "location", "", "`name` of the place that the probes run at")
-	g.Choice(&level, []string{"debug", "info", "warn", "error"}, "log-level", "", "minimum level of logged lines")
-	g.Choice(&format, []string{"text", "json"}, "log-format", "", "format of the log")
+	g.Text(&location, "location", "", "`name` of the location where the probes run")
+	g.Choice(&level, []string{"debug", "info", "warn", "error"}, "log-level", "", "minimum log level")
+	g.Choice(&format, []string{"text", "json"}, "log-format", "", "log format")
 	return c
 }

@@ -27,7 +27,7 @@ func exportCommand() *cobra.Command {
 		Use:   "export",
 		Short: "Export probe runs for a period as CSV or JSON lines",
 		Long: "Export probe runs for a period as CSV or JSON lines, oldest first, from a running or stopped monitor.\n" +
-			"For a broker that monitors, use `myelin ctl run export`.",
+			"For a monitor inside a broker, use `myelin ctl run export`.",
 		Example: "  myelin monitor export --since 168h >week.csv\n" +
 			"  myelin monitor export --probe heater --failed --format jsonl",
 	})
@@ -38,9 +38,9 @@ func exportEventsCommand() *cobra.Command {
 	return resultsCommand(&cobra.Command{
 		Use:   "export-events",
 		Short: "Export monitor events as CSV or JSON lines",
-		Long: "Write the events of a monitor, which may be stopped, as CSV or JSON lines, the oldest first: when " +
-			"probes began to fail and\n" +
-			"to succeed, alerts, notifications, and silences.",
+		Long: "Export events as CSV or JSON lines, oldest first, from a running or stopped monitor. " +
+			"Events include\n" +
+			"probe failures and recoveries, alerts, notifications and silences.",
 		Example: "  myelin monitor export-events --from 2026-12-01 --to 2027-01-01 >december.csv\n" +
 			"  myelin monitor export-events --kind alert --probe heater --format jsonl",
 	})
@@ -53,7 +53,7 @@ func resultsCommand(c *cobra.Command) *cobra.Command {
 	params := map[string]any{}
 	c.Args = cli.NoArgs
 	cli.ParamFlags(c, o.Params, params)
-	c.Flags().StringVar(&dir, "data", dir, "`directory` with the probe results: data in the monitor's file")
+	c.Flags().StringVar(&dir, "data", dir, "`directory` with the probe results (data in the monitor's file)")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		caller, done, err := openResults(c.Context(), dir, daemon.NewLogger(c.ErrOrStderr(), "text", slog.LevelWarn))
 		if err != nil {
@@ -71,7 +71,7 @@ func openResults(ctx context.Context, dir string, log *slog.Logger) (caller *api
 		return api.Local(dir), c.Close, nil
 	}
 	if _, err := os.Stat(filepath.Join(dir, series.File)); errors.Is(err, fs.ErrNotExist) {
-		return nil, nil, fault.WithHint(fmt.Errorf("%s has no history of a monitor", dir), "name its folder with --data")
+		return nil, nil, fault.WithHint(fmt.Errorf("%s contains no monitor history", dir), "specify the directory with --data")
 	}
 	h, err := series.Open(series.Options{Dir: dir, Logger: log})
 	if errors.Is(err, series.ErrInUse) {

@@ -46,7 +46,7 @@ func noteExcluded(c *cobra.Command, params map[string]any) {
 		scope += " in the last 24 hours"
 	}
 	if scope != "" {
-		fmt.Fprintf(c.ErrOrStderr(), "myelin: note: this has excluded the runs%s; --probe and --since select fewer\n", scope)
+		fmt.Fprintf(c.ErrOrStderr(), "myelin: note: excluded the runs%s; use --probe and --since to select fewer\n", scope)
 	}
 }
 

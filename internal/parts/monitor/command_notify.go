@@ -21,8 +21,8 @@ func testNotifyCommand(p part.Program) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "test-notify NAME",
 		Short: "Send a test message to a receiver",
-		Long: "Send a test message to a receiver from `notify` in the monitor's file. It is tried once. Exit code 0: it was accepted.\n" +
-			"Those that keep alerts, such as PagerDuty, are also told that it has ended.",
+		Long: "Send a test message to a receiver from `notify` in the monitor's file. Delivery is attempted once.\n" +
+			"Exit code 0 means it was accepted. Receivers that track alerts, such as PagerDuty, also get a resolved message.",
 		Example: "  myelin monitor test-notify ops --config monitor.yaml",
 		Args:    cobra.ArbitraryArgs,
 		RunE: func(c *cobra.Command, args []string) error {
@@ -34,9 +34,9 @@ func testNotifyCommand(p part.Program) *cobra.Command {
 			}
 			ways := cfg.Plan().Notifiers
 			names := slices.Sorted(maps.Keys(ways))
-			hint := file + " has no `notify`"
+			hint := file + " has no `notify` section"
 			if len(names) > 0 {
-				hint = "there are " + strings.Join(names, ", ")
+				hint = "the receivers are " + strings.Join(names, ", ")
 			}
 			if len(args) != 1 {
 				return cli.Usage("test-notify needs the name of one receiver", hint)

@@ -31,9 +31,9 @@ func probeCommand(p part.Program) *cobra.Command {
 		Use:   "probe [URL]",
 		Short: "Test an MQTT service and time each phase",
 		Long: "Use an MQTT service as its clients do, and report how long each phase took, or what failed and where. By default a\n" +
-			"message goes there and back: connect, subscribe, publish, delivery. `myelin probe --kinds` lists other tests. Any server\n" +
-			"will do. The probe removes what it leaves at the server.\n\n" +
-			"One address is tried once. Topics, messages and the client identifier can contain {run}, {nonce}, {time} and {location}.\n" +
+			"message makes a round trip: connect, subscribe, publish, delivery. `myelin probe --kinds` lists other tests. The probe\n" +
+			"works with any server and cleans up after itself.\n\n" +
+			"The probe tries one address, once. Topics, messages and the client ID can contain {run}, {nonce}, {time} and {location}.\n" +
 			"An assertion is a condition that must be true after a successful run: `delivery < 300ms`, `payload.temperature > 15`,\n" +
 			"`text matches \"^ok\"`, `certificate_days > 14`.\n\n" +
 			"The exit code is the class of the last failure: 15 dns, 4 connection, 8 tls, 5 refused, 14 response, 27 timeout,\n" +
@@ -51,7 +51,7 @@ func probeCommand(p part.Program) *cobra.Command {
 	x.registerProbe(c)
 	x.registerRuns(cli.NewGroup(c, "Runs and output"))
 	cli.NewTester(c, p, x.run)
-	cli.HideForeign(c, "the probe sets it itself", "id-prefix", "connect-timeout")
+	cli.HideForeign(c, "the probe sets this itself", "id-prefix", "connect-timeout")
 	return c
 }
 
@@ -103,35 +103,35 @@ func (x *probeRun) registerProbe(c *cobra.Command) {
 	g.Text(&k.Message, "message", "m", "payload to send (default: unique to the run)")
 	g.Text(&k.MessageJSON, "message-json", "", "payload that must be JSON")
 	g.File(&k.MessageFile, "message-file", "", "`file` to send as payload")
-	g.File(&k.Keys, "keys", "", "`file` of the probe's device from `myelin key`; its keys encrypt and decrypt payloads")
+	g.File(&k.Keys, "keys", "", "device `file` from `myelin key`, used to encrypt and decrypt payloads")
 	g.Text(&k.KeysPrefix, "keys-prefix", "",
-		"`prefix` that a bridge puts in front of encrypted topics; or PREFIX=ORIGINAL if it replaces one")
+		"`prefix` that a bridge adds to encrypted topics, or PREFIX=ORIGINAL if it replaces one")
 	cli.Number(g, &k.Size, 0, 16<<20, "size", "", "length of the default payload, in bytes")
 	cli.Number(g, &x.qos, 0, 2, "qos", "q", "quality of service")
 	cli.List(g, &k.Assert, "condition", cli.AnyText, "assert", "", "condition that must be true after a run; can be repeated")
-	cli.Number(g, &k.Count, 0, 100_000, "messages", "", "how many messages the kinds qos (0: 100), session and shared (0: 10) send")
-	g.Toggle(&k.Cut, "cut", "", "with the kind qos, break the subscriber's connection in the middle")
-	g.Toggle(&k.Retained, "retained", "", "with the kind subscribe, take the message that is retained")
+	cli.Number(g, &k.Count, 0, 100_000, "messages", "", "number of messages for the kinds qos (0: 100), session and shared (0: 10)")
+	g.Toggle(&k.Cut, "cut", "", "with the kind qos, drop the subscriber's connection halfway through")
+	g.Toggle(&k.Retained, "retained", "", "with the kind subscribe, accept the retained message")
 	g.Seconds(&k.Silent, "silent", "", "how long a device may be silent, for the kind silence, or offline, for the kind online")
 	g.Text(&k.Offline, "offline", "",
-		"`condition` under which a message says that its device is offline, for the kind online (default: the usual words)")
+		"`condition` under which a message marks its device as offline, for the kind online (default: common offline payloads)")
 	cli.List(g, &k.Devices, "name", cli.AnyText, "device", "",
-		"device that must send messages, named by what its topic has for the wildcards; can be repeated")
-	g.Seconds(&k.Timeout, "timeout", "W", "longest time for a run; 0: 30 s and more where a phase may take longer")
+		"device that must send messages, identified by the topic levels that match the wildcards; can be repeated")
+	g.Seconds(&k.Timeout, "timeout", "W", "timeout for a run; 0: 30 s, or more if a phase may take longer")
 	cli.List(g, &x.timeouts, "PHASE=TIME", readTimeout, "phase-timeout", "",
-		"longest time for a phase, such as delivery=1m (default: 5 s each); can be repeated")
+		"timeout for a phase, such as delivery=1m (default: 5 s each); can be repeated")
 	g.Exclude("message", "message-json", "message-file", "size")
 }
 
 func (x *probeRun) registerRuns(g cli.FlagGroup) {
 	cli.Number(g, &x.count, 0, math.MaxInt32, "count", "", "number of runs; 0: until interrupted")
-	g.Seconds(&x.interval, "interval", "", "time between the starts of two runs")
+	g.Seconds(&x.interval, "interval", "", "time from the start of one run to the next")
 	g.Toggle(&x.watch, "watch", "", "update a summary after each run, until interrupted or for --count runs")
 	g.Toggle(&x.json, "json", "", "print one line of JSON for each run, with durations in nanoseconds")
 	g.Toggle(&x.nagios, "nagios", "", "print one line for Nagios or Icinga, with exit code 0, 1, 2 or 3")
 	cli.List(g, &x.warnings, "[PHASE=]TIME", readThreshold, "warning", "",
-		"with --nagios: a phase, or the whole run, that takes longer is a warning; can be repeated")
-	cli.List(g, &x.criticals, "[PHASE=]TIME", readThreshold, "critical", "", "the same for critical")
+		"with --nagios, warn if a phase or the whole run takes longer than this; can be repeated")
+	cli.List(g, &x.criticals, "[PHASE=]TIME", readThreshold, "critical", "", "like --warning, but for the critical state")
 	g.Exclude("json", "nagios", "watch")
 }
 
@@ -162,7 +162,7 @@ func readThreshold(s string) (threshold, error) {
 func readTimeout(s string) (threshold, error) {
 	t, err := readThreshold(s)
 	if err == nil && !strings.Contains(s, "=") {
-		err = cli.Expected("a phase and its time, such as delivery=1m", s)
+		err = cli.Expected("a phase and a duration, such as delivery=1m", s)
 	}
 	return t, err
 }
@@ -179,7 +179,7 @@ func (x *probeRun) run(ctx context.Context, t cli.Tester) error {
 		return nil
 	}
 	if !x.nagios && len(x.warnings)+len(x.criticals) > 0 {
-		return cli.Usage("--warning and --critical are for --nagios",
+		return cli.Usage("--warning and --critical require --nagios",
 			"add --nagios, or use an assertion such as --assert 'delivery < 300ms'")
 	}
 	if x.watch && !x.command.Flags().Changed("count") {
@@ -192,7 +192,7 @@ func (x *probeRun) run(ctx context.Context, t cli.Tester) error {
 	}
 	defer p.Close()
 	if p.IsRule() {
-		return x.setupFailed(cli.Usage("only the monitor runs the kind value", "`myelin ctl probe check` tries such a rule"))
+		return x.setupFailed(cli.Usage("only the monitor runs the kind value", "test such a rule with `myelin ctl probe check`"))
 	}
 	if x.screen = x.watch && x.Colour; !x.screen {
 		return x.runs(ctx, p)

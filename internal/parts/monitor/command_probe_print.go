@@ -91,17 +91,17 @@ func waterfall(r *probe.Result) string {
 
 // sizes describes the amount of data in each direction.
 func sizes(r *probe.Result) string {
-	s := fmt.Sprintf("payload %d B there, %d B back; on the wire %.0f B there, %.0f B back", r.PublishBytes,
+	s := fmt.Sprintf("payload %d B sent, %d B received; on the wire %.0f B sent, %.0f B received", r.PublishBytes,
 		r.SubscribeBytes, r.Values["wire_sent"], r.Values["wire_received"])
 	if r.Sent > 0 {
 		s += fmt.Sprintf("; %d messages sent, %d received, %d lost, %d duplicated, %d out of order", r.Sent, r.Received,
 			r.Lost, r.Duplicated, r.Disordered)
 	}
 	if !r.CertificateEnd.IsZero() {
-		s += fmt.Sprintf("; certificate until %s", r.CertificateEnd.Format(time.DateOnly))
+		s += fmt.Sprintf("; certificate valid until %s", r.CertificateEnd.Format(time.DateOnly))
 	}
 	if r.CertificateAuthority != "" {
-		s += " (that of the authority " + r.CertificateAuthority + ")"
+		s += " (certificate of the CA " + r.CertificateAuthority + ")"
 	}
 	return s
 }

@@ -1,4 +1,4 @@
-# Send a message through each listener, and alert if that fails.
+# Send a test message through each listener and alert if it fails.
 monitor:
   self: true
-  self_interval: 1m     # the default of 10s finds a fault sooner, and writes more to an SD card
+  self_interval: 1m     # the default, 10s, detects failures sooner but writes more to an SD card

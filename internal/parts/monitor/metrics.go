@@ -53,13 +53,13 @@ func AddMetrics(s *metrics.Scrape, r Readings) {
 var waits = metrics.Octaves{From: -10, To: 5}
 
 func addProbes(s *metrics.Scrape, tallies []monitor.Tally, states []monitor.State, late histogram.Snapshot) {
-	up := s.Metric("probe_up", "1: the last run succeeded; 0: it failed. Absent before the first.", "probe", "location")
+	up := s.Metric("probe_up", "1 if the last run succeeded, 0 if it failed. Absent before the first run.", "probe", "location")
 	runs := s.Metric("probe_runs_total", "Runs.", "probe", "location")
 	failures := s.Metric("probe_failures_total", "Failed runs, by class.", "probe", "location", "class")
 	missed := s.Metric("probe_missed_total",
 		"Runs that could not start in time, because the monitor was busy or the previous run took too long.", "probe", "location")
 	duration := s.Histogram("probe_duration_seconds", waits,
-		"Duration of each phase that was completed; phase=\"total\" of successful runs.", "probe", "location", "phase")
+		"Duration of each completed phase; phase=\"total\" is for successful runs.", "probe", "location", "phase")
 	last := s.Metric("probe_last_run_timestamp_seconds", "When the last run was due, in Unix time.", "probe", "location")
 	certificate := s.Metric("probe_certificate_expiry_timestamp_seconds",
 		"When the server's certificate expires, in Unix time, according to the last handshake.", "probe", "location")
@@ -80,7 +80,7 @@ func addProbes(s *metrics.Scrape, tallies []monitor.Tally, states []monitor.Stat
 		last.AddTime(t.Last, t.Probe, t.Location)
 		certificate.AddTime(t.CertificateEnd, t.Probe, t.Location)
 	}
-	maintained := s.Metric("probe_maintained", "1: the probe is in maintenance, and its failures are not reported.", "probe")
+	maintained := s.Metric("probe_maintained", "1 if the probe is in maintenance, so its failures are not reported.", "probe")
 	for _, x := range states {
 		maintained.Add(metrics.Truth(x.Maintained), x.Probe)
 	}
@@ -108,7 +108,7 @@ func addAlerts(s *metrics.Scrape, all []alert.Alert, sent map[string]alert.Sent)
 		alerts.Add(float64(n), labels[:]...)
 	}
 	deliveries := s.Metric("monitor_deliveries_total",
-		"Notifications, by receiver and result: delivered, again if it will be repeated, or lost.", "way", "result")
+		"Notifications, by receiver and result: delivered, again (will be retried) or lost.", "way", "result")
 	for way, n := range sent {
 		deliveries.Add(float64(n.Delivered), way, "delivered")
 		deliveries.Add(float64(n.Again), way, "again")
@@ -117,8 +117,8 @@ func addAlerts(s *metrics.Scrape, all []alert.Alert, sent map[string]alert.Sent)
 }
 
 func addAgents(s *metrics.Scrape, all []remote.Beat) {
-	seen := s.Metric("monitor_agent_last_seen_timestamp_seconds", "When an agent reported last, by its clock, in Unix time.", "location")
-	runs := s.Metric("monitor_agent_runs_total", "Runs of an agent since its start.", "location")
+	seen := s.Metric("monitor_agent_last_seen_timestamp_seconds", "When an agent last reported, by its clock, in Unix time.", "location")
+	runs := s.Metric("monitor_agent_runs_total", "Runs since the agent started.", "location")
 	missed := s.Metric("monitor_agent_missed_total", "Runs of an agent that could not start in time.", "location")
 	offset := s.Metric("monitor_agent_clock_offset_seconds", "How far the hub's clock is ahead of an agent's.", "location")
 	for _, b := range all {
@@ -144,7 +144,7 @@ func addProbeInfo(s *metrics.Scrape, states []monitor.State) {
 		}
 	}
 	labels := slices.Sorted(maps.Keys(named))
-	info := s.Metric("probe_info", "1, with the probe's kind, target and labels (label_NAME).",
+	info := s.Metric("probe_info", "Always 1, with the probe's kind, target and labels (label_NAME).",
 		append([]string{"probe", "kind", "target"}, labels...)...)
 	for _, x := range states {
 		values := []string{x.Probe, x.Kind, x.Target}

@@ -41,7 +41,7 @@ func prober(m func() *Monitoring, log *slog.Logger) http.Handler {
 		}
 		x := m()
 		if x == nil {
-			http.Error(w, "this program runs no monitor", http.StatusServiceUnavailable)
+			http.Error(w, "no monitor is running here", http.StatusServiceUnavailable)
 			return
 		}
 		most, err := timeFor(r)
@@ -99,9 +99,9 @@ func refusal(err error) string {
 
 // addResult adds the metrics of a run. Where blackbox_exporter has the same metric, the name is the same.
 func addResult(s *metrics.Scrape, r *probe.Result) {
-	s.Value("probe_success", metrics.Truth(r.Class == probe.OK), "1: the run succeeded.")
+	s.Value("probe_success", metrics.Truth(r.Class == probe.OK), "1 if the run succeeded.")
 	took, _ := r.Took(probe.Total)
-	s.Value("probe_duration_seconds", max(took, r.FailedAfter).Seconds(), "Duration of the run, also if it failed.")
+	s.Value("probe_duration_seconds", max(took, r.FailedAfter).Seconds(), "Duration of the run, even if it failed.")
 	phases := s.Metric("probe_phase_duration_seconds", "Duration of each completed phase.", "phase")
 	for p := range probe.Phases {
 		if took, ok := r.Took(p); ok {
@@ -111,14 +111,14 @@ func addResult(s *metrics.Scrape, r *probe.Result) {
 	if took, ok := r.Took(probe.DNS); ok {
 		s.Value("probe_dns_lookup_time_seconds", took.Seconds(), "Duration of the DNS lookup.")
 	}
-	classes := s.Metric("probe_failure", "1 for the class of the failure.", "class")
+	classes := s.Metric("probe_failure", "1 for the failure class.", "class")
 	for c := probe.OK + 1; c < probe.Classes; c++ {
 		classes.Add(metrics.Truth(r.Class == c), c.String())
 	}
 	if r.Code != nil {
 		s.Value("probe_mqtt_reason_code", float64(*r.Code), "Reason code of the refusal.")
 	}
-	s.Metric("probe_ssl_earliest_cert_expiry", "When the first certificate of the server's chain expires, in Unix time.").
+	s.Metric("probe_ssl_earliest_cert_expiry", "When the first certificate in the server's chain expires, in Unix time.").
 		AddTime(r.CertificateEnd)
 	if host, _, err := net.SplitHostPort(r.Address); err == nil {
 		s.Value("probe_ip_protocol", map[bool]float64{true: 6, false: 4}[strings.Contains(host, ":")], "4 or 6.")

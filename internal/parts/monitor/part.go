@@ -38,15 +38,15 @@ var first string
 
 // Settings configure the monitor that runs inside the broker.
 type Settings struct {
-	// File with probes that Myelin runs alongside the broker, as `myelin monitor` does, see
-	// docs/tasks/monitoring.md. It is read again at SIGHUP. Empty: none.
+	// File with probes that Myelin runs alongside the broker, as `myelin monitor` does. See
+	// docs/tasks/monitoring.md. Reloaded on SIGHUP. Empty: none.
 	Config string `key:"config,file"`
-	// Whether the broker monitors itself: it sends a message through each of its listeners that accept clients
-	// without credentials. With `identity.enabled` it logs in by itself, and also probes the others, unless they
-	// require a certificate. `monitor.config` adds to these probes. Either way, each forward has a probe, see
+	// Whether the broker monitors itself by sending a message through each listener that accepts clients without
+	// credentials. With `identity.enabled`, it logs in automatically and also probes the other listeners, unless they
+	// require a certificate. `monitor.config` adds more probes. Each forward has a probe either way; see
 	// docs/tasks/forwards.md.
 	Self bool `key:"self"`
-	// Time between the probes of `self`. Each time writes to the disk, so a longer one spares an SD card.
+	// Interval between `self` probes. Each round writes to disk, so a longer interval reduces wear on an SD card.
 	SelfInterval time.Duration `key:"self_interval" default:"10s" range:"1s..1h"`
 }
 
@@ -67,7 +67,7 @@ func checkFile(c config.Config, env []string, log *slog.Logger) error {
 func checkChange(started, next config.Config) error {
 	sameURL := func(a, b config.Listener) bool { return a.URL == b.URL }
 	if config.Of[Settings](started).Self && !slices.EqualFunc(started.Listeners, next.Listeners, sameURL) {
-		return fault.New("listeners: monitor.self probes the listeners of the start, and they have changed", part.RestartHint)
+		return fault.New("listeners: changed, but monitor.self probes the listeners that were configured at startup", part.RestartHint)
 	}
 	return nil
 }

@@ -43,11 +43,11 @@ type runner struct {
 func (x *runner) read() (*monitor.Config, error) {
 	text, err := readable.File(x.File, monitor.MaxFile<<20)
 	if err != nil {
-		hint := "name it with --config"
+		hint := "specify the file with --config"
 		if errors.Is(err, os.ErrPermission) {
 			hint = readable.Hint(x.File, err)
 		}
-		return nil, fault.WithHint(fmt.Errorf("read what is to be monitored: %w", err), hint)
+		return nil, fault.WithHint(fmt.Errorf("read the monitor configuration: %w", err), hint)
 	}
 	return x.parse(text)
 }

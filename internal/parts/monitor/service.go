@@ -140,7 +140,7 @@ func (s *service) runMonitor(ctx context.Context, probes *monitor.Config) (err e
 	}
 	if _, closed := splitByAuthentication(c, s.Broker.Addresses()); s.settings.Self && len(closed) > 0 {
 		s.Log.Warn("listeners with authentication are not monitored", "listeners", strings.Join(closed, ","),
-			"hint", "write probes for them, with a user name or a certificate, into a file, and name that with monitor.config")
+			"hint", "define probes for them in a file, with a user name or a certificate, and set monitor.config to that file")
 	}
 	data := ""
 	switch {
