@@ -292,7 +292,7 @@ func TestAForwardWithoutProgressSaysSo(t *testing.T) {
 		s := start(t, broker.Options{}, spec)
 		s.send("a/1", "1")
 		time.Sleep(2 * stallAfter)
-		if x := s.status(); !strings.Contains(x.Warning.What, "none has got through") {
+		if x := s.status(); !strings.Contains(x.Warning.What, "none has been delivered") {
 			t.Errorf("got %+v, want a warning that no message has got through", x)
 		}
 		close(answer)

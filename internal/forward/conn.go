@@ -75,7 +75,7 @@ func connect(ctx context.Context, f session, id string, window uint16) (*Conn, e
 	case c.Connack.Code.Failed():
 		err = fmt.Errorf("%v: %s", c.Connack.Code, c.Connack.ReasonString)
 	case !c.Connack.SessionPresent:
-		err = errors.New("it has been ended")
+		err = errors.New("the session was terminated")
 	default:
 		return c, nil
 	}
@@ -119,7 +119,7 @@ func (c *Conn) read() (all []Packet, _ error) {
 			return all, err
 		}
 		if d, ok := p.(*packet.Disconnect); ok {
-			return all, fmt.Errorf("the broker has ended the connection: %v", d.Code)
+			return all, fmt.Errorf("the broker closed the connection: %v", d.Code)
 		}
 		all = append(all, Packet{Packet: p, Stamp: c.stamp})
 		c.stamp = stampframe.Stamp{}

@@ -88,7 +88,7 @@ func CheckName(name string) error {
 		valid = valid && (alphanumeric || r == '.' || r == '_' || r == '-')
 	}
 	if !valid {
-		return fault.WithHint(fmt.Errorf("%s is no name for a forward", fault.Quote(name)), "use up to 64 letters, digits and ._-")
+		return fault.WithHint(fmt.Errorf("%s is not a valid forward name", fault.Quote(name)), "use up to 64 letters, digits and ._-")
 	}
 	return nil
 }

@@ -58,7 +58,7 @@ var ErrUnmatched = fault.WithHint(errors.New("the filters of the forward no long
 	"to deliver such messages, add a filter for them, and use `myelin ctl forward retry`")
 
 // errGone means that the message to set aside is not in the queue.
-var errGone = fmt.Errorf("%w: the message has left the queue meanwhile", ErrRefused)
+var errGone = fmt.Errorf("%w: the message is no longer in the queue", ErrRefused)
 
 func (q *Queue) base() string {
 	if q.spec.SessionID != "" {
@@ -89,7 +89,7 @@ func (q *Queue) Reject(ctx context.Context, m *Message, why error) error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("set a rejected message aside: %w", err)
+		return fmt.Errorf("move a rejected message to the dead-letter queue: %w", err)
 	}
 	q.update(func(s *Status) {
 		q.streak++
@@ -155,7 +155,7 @@ func (q *Queue) setAside(ctx context.Context, m *Message, reason string) error {
 	s, exists := q.Broker.Session(q.asideID())
 	size := int64(len(q.asideID()) + len(record))
 	if s.Bytes > 0 && s.Bytes > q.spec.MaxQueued-size && hidden.Get(q.Broker).QueuePolicy() == sess.Refuse {
-		return fault.WithHint(errors.New("the rejected messages have reached max_queued"), "correct the cause, and use "+q.command("retry"))
+		return fault.WithHint(errors.New("the dead-letter queue has reached max_queued"), "correct the cause, and use "+q.command("retry"))
 	}
 	if !exists || s.Subscriptions == 0 || !q.asideLimited { // a cluster learns the limit with an edit
 		err = q.aside.Subscribe(ctx, Patient([]string{q.asideID()}))
@@ -291,7 +291,7 @@ func (q *Queue) Retry(ctx context.Context) (n int, err error) {
 		}
 		if fit < len(records) {
 			full := fmt.Errorf("%w: the queue is full after %s", ErrRefused, phrase.Count(n, "message"))
-			return fit, fault.WithHint(full, "the others stay set aside; try again when the backlog is smaller")
+			return fit, fault.WithHint(full, "the rest stay in the dead-letter queue; try again when the backlog is smaller")
 		}
 		return fit, nil
 	})

@@ -256,7 +256,7 @@ func (q *Queue) Status() (s Status) {
 	}
 	if s.stalls(moved) {
 		s.Warning = fault.Fault{
-			What: "messages wait, and none has got through for over a minute",
+			What: "messages are queued, but none has been delivered for over a minute",
 			Hint: "the log of the destination may say why; " + q.command("rejected") + " lists what it has refused",
 		}
 		if s.ErrorAt.After(moved) {

@@ -264,9 +264,9 @@ var (
 	// store.ErrElsewhere.
 	ErrRefused = errors.New("not possible")
 
-	errRemoved = fmt.Errorf("%w: the configuration does not have this forward", ErrRefused)
-	errHolds   = fmt.Errorf("%w: the history rejects no message, so none blocks its queue", ErrRefused)
-	errEmpty   = fmt.Errorf("%w: no message waits", ErrRefused)
+	errRemoved = fmt.Errorf("%w: this forward is not in the configuration", ErrRefused)
+	errHolds   = fmt.Errorf("%w: the history never rejects messages, so none can block its queue", ErrRefused)
+	errEmpty   = fmt.Errorf("%w: the queue is empty", ErrRefused)
 )
 
 // Statuses describes all forwards, sorted by name. It omits forwards that another node has deleted.
@@ -343,7 +343,7 @@ func (s *Set) Delete(name string) error {
 		return err
 	}
 	if r.spec.Work != nil {
-		return fault.WithHint(fmt.Errorf("%w: the configuration has this forward", ErrRefused),
+		return fault.WithHint(fmt.Errorf("%w: this forward is still in the configuration", ErrRefused),
 			"remove it from the file and reload, or run `myelin ctl forward remove` for a stored one")
 	}
 	if err := r.Delete(); errors.Is(err, broker.ErrConnected) {

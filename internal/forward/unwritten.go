@@ -39,10 +39,10 @@ func (u *unwritten) describe(s *Status) {
 	switch {
 	case time.Since(u.lastWrite) < silentAfter:
 	case u.valueless.count > 0:
-		s.Warning.What = "the sink writes nothing, because it has found no value in " + phrase.Count(u.valueless.count, "message")
+		s.Warning.What = "the sink writes nothing, because it found no value in " + phrase.Count(u.valueless.count, "message")
 		s.Warning.Hint = u.valueless.hint()
 	case u.unwanted.count > 0:
-		s.Remark = "the sink writes nothing, because `where` has left out " + phrase.Count(u.unwanted.count, "message") +
+		s.Remark = "the sink writes nothing, because `where` excluded " + phrase.Count(u.unwanted.count, "message") +
 			"; " + u.unwanted.hint()
 	}
 }

@@ -52,7 +52,7 @@ func (o *Leaf) Check() error {
 		bad("leaf.name: %q cannot be part of a topic", o.Name)
 	}
 	if o.Prefix != "" && (topic.CheckName(o.Prefix) != nil || !strings.HasSuffix(o.Prefix, "/") || o.Prefix[0] == '$') {
-		bad("leaf.prefix: %q must end with a slash, and must not have wildcards or begin with $", o.Prefix)
+		bad("leaf.prefix: %q must end with a slash, and must not contain wildcards or start with $", o.Prefix)
 	}
 	if err := topic.CheckName(o.StateTopic); err != nil && o.StateTopic != "" {
 		bad("leaf.state_topic: %q: %w", o.StateTopic, err)
@@ -61,7 +61,7 @@ func (o *Leaf) Check() error {
 		for _, filter := range filters {
 			switch f, err := topic.ParseFilter(filter); {
 			case strings.Contains(filter, ","): // commas separate the addresses of leaf.join, so this is probably a list
-				bad("%s: %q has a comma; write a list or repeat the flag, and use + for a level with a comma", key, filter)
+				bad("%s: %q contains a comma; write a list or repeat the flag, and use + for a level with a comma", key, filter)
 			case err != nil:
 				bad("%s: %q: %w", key, filter, err)
 			case f.Share != "" || strings.HasPrefix(filter, "$SYS/"):
@@ -72,7 +72,7 @@ func (o *Leaf) Check() error {
 	checkFilters("leaf.out", o.Out)
 	checkFilters("leaf.in", o.In)
 	if a, b := partlyOverlapping(subscriptions(o.rules(o.In), 2)); a != "" {
-		bad("leaf.in: %q and %q overlap in part, so a broker may send a message twice; use one filter for both", a, b)
+		bad("leaf.in: %q and %q partly overlap, so a broker may send a message twice; use one filter for both", a, b)
 	}
 	return errors.Join(faults...)
 }

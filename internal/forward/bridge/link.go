@@ -225,7 +225,7 @@ func (l *Link) serve(ctx context.Context, server dial.Target) (useful bool, err 
 	return l.doubt.end(out, err) || out.flowed || in.flowed, l.explainHangUp(out, err)
 }
 
-var errItself = fault.New("the far end is this broker itself",
+var errItself = fault.New("the remote broker is this broker itself",
 	"a sink with `publish` copies messages within a broker. If its data directory is a copy, delete the file broker-id there")
 
 func (l *Link) isItself(remote *line) bool {
@@ -244,7 +244,7 @@ func (l *Link) connectLocal(ctx context.Context, clientID string) (*peer, error)
 	}
 	p := newPeer("this broker", packet.V5, c.Read, c, func() { c.Close(); end() })
 	if err = p.accept(c.Connack); err == nil && !slices.Contains(l.q.Notes(), joinedNote+clientID) {
-		err = errors.New("the local session has been ended")
+		err = errors.New("the local session was terminated")
 	}
 	if err != nil {
 		p.close()

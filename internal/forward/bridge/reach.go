@@ -33,7 +33,7 @@ func (l *Link) reach(ctx context.Context) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if steps[best] == answered && time.Since(l.loginRefused) < refusalMemory {
-		return connected, errors.New("the far end refuses the login of this node")
+		return connected, errors.New("the remote broker refuses this node's login")
 	}
 	return steps[best], faults[best]
 }
@@ -82,7 +82,7 @@ func (l *Link) knock(ctx context.Context, server dial.Target) (steps int, _ erro
 	case err != nil:
 		return connected, err
 	case packet.Type(b[0]>>4) != packet.CONNACK:
-		return connected, errors.New("the answer is no CONNACK")
+		return connected, errors.New("the response is not a CONNACK")
 	}
 	return answered, nil
 }

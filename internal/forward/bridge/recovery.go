@@ -47,6 +47,6 @@ func (l *Link) explainHangUp(out *flow, err error) error {
 	if l.leaf != nil {
 		remedy = "or change `leaf.state_topic`"
 	}
-	return fault.WithHint(fmt.Errorf("the connection has ended right after the state message to %q: %w", l.stateTopic, err),
+	return fault.WithHint(fmt.Errorf("the connection closed right after the state message to %q: %w", l.stateTopic, err),
 		"the access rules of "+l.farEnd+" may forbid that topic: allow it there, "+remedy)
 }

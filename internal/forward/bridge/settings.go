@@ -71,7 +71,7 @@ type Rule struct {
 }
 
 // EmptyRule is the hint for an empty filter, which is usually caused by an unquoted # in YAML.
-const EmptyRule = `an unquoted # begins a comment in YAML; write "#"`
+const EmptyRule = `an unquoted # starts a comment in YAML; write "#"`
 
 // Check validates the settings. The Where field of each fault names the key, such as out[2].
 func (s *Settings) Check() (faults fault.Faults) {
@@ -81,7 +81,7 @@ func (s *Settings) Check() (faults fault.Faults) {
 	if err := forward.CheckName(s.Name); err != nil {
 		bad("name", fault.Of(err)[0].Hint, "%v", err)
 	} else if s.Name == leafName {
-		bad("name", "choose another name", "%q belongs to the section leaf", s.Name)
+		bad("name", "choose another name", "%q is reserved for the leaf section", s.Name)
 	}
 	if len(s.URLs) == 0 {
 		bad("url", "for example url: mqtts://broker.example", "the bridge has no address")
@@ -97,13 +97,13 @@ func (s *Settings) Check() (faults fault.Faults) {
 		bad("client_id", "use up to 1000 bytes, without + and #", "%s cannot be part of a topic", fault.Quote(s.ClientID))
 	}
 	if !slices.Contains([]string{"", "auto", "5", "5.0", "3.1.1"}, s.Version) {
-		bad("version", "write 5.0 or 3.1.1, or leave it out", "%s is no version of MQTT for a bridge", fault.Quote(s.Version))
+		bad("version", "write 5.0 or 3.1.1, or leave it out", "%s is not a supported MQTT version for a bridge", fault.Quote(s.Version))
 	}
 	if err := topic.CheckName(s.StateTopic); s.StateTopic != "" && err != nil {
 		bad("state_topic", "", "%s: %v", fault.Quote(s.StateTopic), err)
 	}
 	if s.Rate != 0 && !(s.Rate >= 0.01 && s.Rate <= 1e9) {
-		bad("rate", "write the messages per second, at least 0.01", "%v is no rate", s.Rate)
+		bad("rate", "write the messages per second, at least 0.01", "%v is not a valid rate", s.Rate)
 	}
 	for i, f := range s.Except {
 		if what, hint := checkFilter(f); what != "" {
@@ -123,7 +123,7 @@ func (s *Settings) Check() (faults fault.Faults) {
 	}
 	if a, b := partlyOverlapping(subscriptions(slices.Concat(s.In, s.Both), 2)); a != "" && len(faults) == before {
 		bad(map[bool]string{true: "in", false: "both"}[len(s.In) > 0], "use one filter that covers both, and except",
-			"%q and %q overlap in part, so a broker may send a message twice", a, b)
+			"%q and %q partly overlap, so a broker may send a message twice", a, b)
 	}
 	return faults
 }
@@ -152,7 +152,7 @@ func (r Rule) check(incoming bool) (what, hint string) {
 		return fault.Quote(r.Local) + " and " + fault.Quote(r.Remote) + " have different wildcards",
 			`give both the same ones in the same order, as in {local: "a/+/#", remote: "site/a/+/#"}`
 	case valueOr(r.QoS, 0) > 2:
-		return fmt.Sprintf("%d is no QoS", *r.QoS), "write 0, 1 or 2"
+		return fmt.Sprintf("%d is not a valid QoS", *r.QoS), "write 0, 1 or 2"
 	case strings.HasPrefix(r.Local, broker.ForwardPrefix), strings.HasPrefix(r.Local, "$SYS/") && (incoming || !readable):
 		return fault.Quote(r.Local) + " belongs to this broker", `use another local filter, as in {remote: "$SYS/#", local: "far/sys/#"}`
 	}

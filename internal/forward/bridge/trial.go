@@ -47,7 +47,7 @@ func Try(ctx context.Context, s Settings, env Environment) (passed []string, err
 		}
 		if len(refused) > 0 {
 			what := fmt.Sprintf("%s refuses the subscriptions %q: %s", l.farEnd, filtersOf(refused), refused[0].code)
-			return passed, fault.New(what, "check its access rules")
+			return passed, fault.New(what, "check its ACL")
 		}
 		var filters []string
 		for _, x := range some {

@@ -111,9 +111,9 @@ func (s *sink) address(text string) (a address, _ error) {
 	case quiet.faults != nil:
 		return a, fault.New(s.wrongPlaceholder(a.template), quiet.faults[0].Hint)
 	case err != nil || strings.ContainsAny(server+strings.Join(a.texts, ""), "# "):
-		return a, fault.New("it has a character that needs to be encoded", "write a space as %20, # as %23 and % as %25")
+		return a, fault.New("contains a character that must be encoded", "write a space as %20, # as %23 and % as %25")
 	case s.HTTP.Batch && len(a.values) > 0:
-		return a, fault.New("it has a placeholder, but the messages of a batch share one URL", "put the value into json")
+		return a, fault.New("contains a placeholder, but the messages in a batch share one URL", "put the value into json")
 	}
 	a.server = server
 	return a, nil
@@ -131,7 +131,7 @@ func (s *sink) wrongPlaceholder(t template) string {
 	case s.HTTP.URL.Text != "" && plainName.MatchString(t.sources[i]):
 		return "the placeholder {" + t.sources[i] + "} is not defined"
 	default:
-		return fmt.Sprintf("placeholder number %d is no valid expression", i+1)
+		return fmt.Sprintf("placeholder number %d is not a valid expression", i+1)
 	}
 }
 

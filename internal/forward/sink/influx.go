@@ -45,11 +45,11 @@ func newInflux(s *sink) destination {
 	lines.tags = slices.Compact(slices.Sorted(slices.Values(slices.Concat([]string{"topic"}, s.names, s.tags.names))))
 	for _, name := range s.texts.names {
 		if name == "" || name == "time" || slices.Contains(lines.tags, name) {
-			s.wrong("texts."+name, "the name is empty, or is that of a tag or of the time", "choose another name")
+			s.wrong("texts."+name, "the name is empty, or is already used by a tag or the time", "choose another name")
 		}
 	}
 	if !measurementName.MatchString(lines.measurement) {
-		s.wrong("influxdb.measurement", "it has other characters than letters, digits and ._-", "the topic and its named levels are tags")
+		s.wrong("influxdb.measurement", "contains characters other than letters, digits and ._-", "the topic and its named levels are tags")
 	}
 	hasLogin := c.Username != "" || c.Password != none
 	hasToken := c.Token != none
@@ -57,7 +57,7 @@ func newInflux(s *sink) destination {
 	completeV2 := c.Org != "" && c.Bucket != "" && hasToken
 	switch {
 	case hasV2 && c.Database != "", hasLogin && (hasV2 || hasToken):
-		s.wrong("influxdb", "it mixes the settings of two versions", versions)
+		s.wrong("influxdb", "mixes the settings of two versions", versions)
 	case s.stored && hasV2 && !hasToken:
 		s.wrong("influxdb.token", "InfluxDB 2 needs a token", "`myelin ctl` reads it from --password-file")
 	case hasV2 && !completeV2, !hasV2 && c.Database == "":
@@ -67,7 +67,7 @@ func newInflux(s *sink) destination {
 	}
 	u, err := webURL(c.URL)
 	if err == nil && (u.RawQuery != "" || u.Fragment != "") {
-		err = errors.New("it has a query")
+		err = errors.New("must not contain a query")
 	}
 	if err != nil {
 		s.wrong("influxdb.url", err.Error(), "write the server's address, such as http://localhost:8086; "+versions)

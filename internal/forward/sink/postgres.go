@@ -53,7 +53,7 @@ func newPostgres(s *sink) destination {
 	}
 	query, err := url.ParseQuery(u.RawQuery)
 	if _, has := u.User.Password(); has || err != nil || query.Has("password") || query.Has("sslpassword") {
-		s.wrong("postgres.url", "it has a password, or an invalid query", "write `password: {file: NAME}` or `password: {env: NAME}`")
+		s.wrong("postgres.url", "contains a password or an invalid query", "write `password: {file: NAME}` or `password: {env: NAME}`")
 	}
 	if !query.Has("sslmode") {
 		query.Set("sslmode", "verify-full")

@@ -76,7 +76,7 @@ func TestChoice(t *testing.T) {
 }
 
 func TestTime(t *testing.T) {
-	const unset = "2026-01-01T00:00:00Z\n# takes the time of arrival, because the clock of the device seems not to be set"
+	const unset = "2026-01-01T00:00:00Z\n# uses the arrival time, because the device's clock does not appear to be set"
 	for _, x := range [][2]string{
 		{`1700000000`, "2023-11-14T22:13:20Z"},
 		{`1700000000.25`, "2023-11-14T22:13:20.25Z"},

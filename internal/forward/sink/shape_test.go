@@ -43,10 +43,10 @@ func TestShapesThatMakeNoSense(t *testing.T) {
 		"topics: ['{item}'], each: payload, prometheus: {}":                                          "a level is called item",
 		"topics: [a], data: item, prometheus: {}":                                                    "item",
 		"topics: [a], tags: {a: }, prometheus: {}":                                                   "the expression is missing",
-		"topics: [a], tags: {field: topic}, prometheus: {}":                                          "no name for a tag",
+		"topics: [a], tags: {field: topic}, prometheus: {}":                                          "not a valid tag name",
 		"topics: [a], tags: {a: topic}, http: {url: 'http://h'}":                                     "only influxdb and prometheus",
 		"topics: [a], texts: {a: topic}, prometheus: {}":                                             "only influxdb",
-		"topics: ['{a}'], texts: {a: topic}, influxdb: {url: 'http://h', database: d}":               "that of a tag",
+		"topics: ['{a}'], texts: {a: topic}, influxdb: {url: 'http://h', database: d}":               "used by a tag",
 		"topics: [a], postgres: {url: 'postgres://h', table: t, columns: {a: size}, update_by: [b]}": "not in columns",
 	} {
 		if _, faults := read(t, "- {name: s, "+keys+"}"); len(faults) != 1 || !strings.Contains(faults[0].What, want) {

@@ -93,12 +93,12 @@ func compile(c Config, values *Values) *sink {
 	s := &sink{Config: c, values: values}
 	s.births.broker.Store(c.broker)
 	if err := forward.CheckName(c.Name); c.Name == "" {
-		s.wrong("", "name is missing", "the sink keeps its queue by that name")
+		s.wrong("", "name is missing", "the name identifies the sink's queue")
 	} else if err != nil {
 		s.wrong("name", err.Error(), fault.Of(err)[0].Hint)
 	}
 	if len(c.Topics) == 0 {
-		s.wrong("topics", "there is none", `list filters, such as ["sensors/{room}"]; `+hashHint)
+		s.wrong("topics", "no filters are listed", `list filters, such as ["sensors/{room}"]; `+hashHint)
 	}
 	for i, text := range c.Topics {
 		s.addFilter(fmt.Sprint("topics.", i), text)
@@ -136,7 +136,7 @@ func (s *sink) compileShape() {
 	}
 	for _, name := range s.tags.names {
 		if !labelName.MatchString(name) || slices.Contains([]string{"topic", "field", "time"}, name) {
-			s.wrong("tags."+name, "it is no name for a tag", "use letters, digits and _, and none of topic, field and time")
+			s.wrong("tags."+name, "not a valid tag name", "use letters, digits and _; topic, field and time are reserved")
 		}
 	}
 	const elsewhere = "postgres has columns for that, http has json, and publish has placeholders in its topic"
@@ -156,7 +156,7 @@ func (s *sink) addFilter(path, text string) {
 	for i, level := range levels {
 		switch m := namedLevel.FindStringSubmatch(level); {
 		case m == nil && strings.ContainsAny(level, "{}"):
-			s.wrong(path, fault.Quote(level)+" is no named level", "a name fills a whole level, and has letters, digits and _: {room}")
+			s.wrong(path, fault.Quote(level)+" is not a valid named level", "use letters, digits and _ for the whole level: {room}")
 		case m == nil:
 		case variables()[m[1]] != nil, slices.Contains(slices.Collect(maps.Keys(f.places)), m[1]):
 			s.wrong(path, "the name "+m[1]+" is taken", "choose another name for the level")
@@ -298,7 +298,7 @@ func (s *sink) describe(m *forward.Message) (string, error) {
 		lines = append(lines, fmt.Sprintf("# and %d more", len(all)-maxPreviews))
 	}
 	if len(lines) > 0 && slices.ContainsFunc(all, func(r *record) bool { return r.unsetClock }) {
-		lines = append(lines, "# takes the time of arrival, because the clock of the device seems not to be set")
+		lines = append(lines, "# uses the arrival time, because the device's clock does not appear to be set")
 	}
 	if len(lines) > 0 && all[0].zoneless && all[0].ownTime {
 		lines = append(lines, s.describeZone(all[0]))

@@ -59,9 +59,9 @@ func checkStoredURL(u *url.URL) error {
 	case hasPassword:
 		return fault.New("the address must not contain a password", "give the password separately")
 	case err != nil || len(query) > 0:
-		return fault.New("a stored sink has no other parameter than sslmode", "paste the certificates, or write the sink into the file")
+		return fault.New("a stored sink supports only the sslmode parameter", "paste the certificates, or write the sink into the file")
 	case len(modes) > 1 || (len(modes) == 1 && !slices.Contains([]string{"disable", "prefer", "require", "verify-full"}, modes[0])):
-		return fault.New("sslmode is none of disable, prefer, require and verify-full", such)
+		return fault.New("sslmode must be disable, prefer, require or verify-full", such)
 	case u.Hostname() == "" || strings.ContainsAny(u.Host, `,/\`) || wrongPort != nil:
 		return fault.New("it must name one host on the network", such)
 	case u.User.Username() == "":

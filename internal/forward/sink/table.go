@@ -33,7 +33,7 @@ func newTable(s *sink) table {
 		quoted := make([]string, len(names))
 		for i, name := range names {
 			if name == "" || len(name) > 63 || strings.ContainsRune(name, 0) {
-				s.wrong(path, fault.Quote(name)+" is no name in PostgreSQL", "a name has 1 to 63 bytes")
+				s.wrong(path, fault.Quote(name)+" is not a valid PostgreSQL name", "a name has 1 to 63 bytes")
 			}
 			quoted[i] = `"` + strings.ReplaceAll(name, `"`, `""`) + `"`
 		}

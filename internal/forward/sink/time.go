@@ -24,8 +24,8 @@ func (s *sink) compileZone() {
 	}
 	zone, err := time.LoadLocation(s.TimeZone)
 	if err != nil || zone == time.Local {
-		s.wrong("time_zone", fault.Quote(s.TimeZone)+" is no time zone",
-			`write a name such as Europe/Berlin or UTC, in which case matters, or a fixed offset such as "+01:00"`)
+		s.wrong("time_zone", fault.Quote(s.TimeZone)+" is not a valid time zone",
+			`write a case-sensitive name such as Europe/Berlin or UTC, or a fixed offset such as "+01:00"`)
 		return
 	}
 	s.zone = zone

@@ -25,7 +25,7 @@ func TestATimeWithoutAZone(t *testing.T) {
 		}
 	}
 	_, faults := read(t, "- {name: s, topics: [a], time_zone: Berlin, prometheus: {}}")
-	if !strings.Contains(faults.Error(), "is no time zone") {
+	if !strings.Contains(faults.Error(), "is not a valid time zone") {
 		t.Errorf("got %v, want a fault for an unknown zone", faults)
 	}
 }

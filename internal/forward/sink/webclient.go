@@ -60,7 +60,7 @@ func webURL(text string) (*url.URL, error) {
 	case err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Hostname() == "":
 		return nil, errors.New("expected a URL with http:// or https:// and a fixed host")
 	case u.User != nil:
-		return nil, errors.New("it has a user or a password")
+		return nil, errors.New("must not contain a user name or a password")
 	default:
 		return u, nil
 	}

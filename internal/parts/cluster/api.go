@@ -59,29 +59,29 @@ const clusterTime = 25 * time.Second
 // Node describes a member of the cluster.
 type Node struct {
 	Name             string    `json:"name"`
-	Here             bool      `json:"here" wide:"1" doc:"It is the node that was asked."`
-	Role             string    `json:"role" doc:"leader, follower, or reader: it has the state, but no copy of the log."`
+	Here             bool      `json:"here" wide:"1" doc:"True for the node that answered the request."`
+	Role             string    `json:"role" doc:"leader, follower, or reader (has the state, but no copy of the log)."`
 	State            string    `json:"state" doc:"ready, not ready, draining, drained or unreachable."`
-	Clients          *int64    `json:"clients,omitempty" doc:"Clients that are connected to it. Absent: it does not answer."`
-	Lag              *uint64   `json:"lag,omitempty" doc:"Blocks of the log that another node has applied, and it has not."`
-	Monitor          string    `json:"monitor,omitempty" doc:"runs, standby (it has a current copy of the history), behind or failed. Absent: it takes no part."`
+	Clients          *int64    `json:"clients,omitempty" doc:"Connected clients. Omitted if the node does not respond."`
+	Lag              *uint64   `json:"lag,omitempty" doc:"Log blocks that another node has applied but this one has not."`
+	Monitor          string    `json:"monitor,omitempty" doc:"runs, standby (has a current copy of the history), behind or failed. Omitted if not taking part."`
 	Version          string    `json:"version,omitempty"`
 	PublicAddress    string    `json:"public_address,omitempty" wide:"1"`
-	CertificateEnd   time.Time `json:"certificate_end,omitzero" wide:"1" doc:"When its certificate for the other nodes expires. Absent: it has none from a file."`
-	CertificateFault bool      `json:"certificate_fault,omitempty" wide:"1" doc:"The certificate files have an error, so it uses their previous content."`
-	Differs          []string  `json:"differs,omitempty" doc:"Settings that differ from those of the node that was asked."`
-	Problem          string    `json:"problem,omitempty" doc:"Why it is not ready, and any shortage of room, wrong clock or incomplete history of messages."`
+	CertificateEnd   time.Time `json:"certificate_end,omitzero" wide:"1" doc:"When the node's cluster certificate expires. Omitted unless it comes from a file."`
+	CertificateFault bool      `json:"certificate_fault,omitempty" wide:"1" doc:"Error in the certificate files. Their previous content stays in use."`
+	Differs          []string  `json:"differs,omitempty" doc:"Settings that differ from those of the answering node."`
+	Problem          string    `json:"problem,omitempty" doc:"Why the node is not ready, plus any lack of space, clock skew or incomplete message history."`
 }
 
 // NodeDigest is a hash of a node's sessions, queues and retained messages.
 type NodeDigest struct {
 	Name     string `json:"name"`
-	Position uint64 `json:"position" doc:"In the log."`
+	Position uint64 `json:"position" doc:"Position in the log."`
 	Hash     string `json:"hash"`
 }
 
 type nodeIn struct {
-	Node string `path:"node" doc:"The name of the node."`
+	Node string `path:"node" doc:"Node name."`
 }
 
 type drainIn struct {

@@ -20,19 +20,19 @@ func commands(part.Program) []*cobra.Command { return []*cobra.Command{clusterCo
 func clusterCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "cluster",
-		Short: "Prepare a cluster of brokers",
-		Long:  "Prepare a cluster of brokers. `myelin ctl cluster list` inspects and controls one that runs.",
+		Short: "Set up a broker cluster",
+		Long:  "Set up a broker cluster. To inspect and control a running cluster, see `myelin ctl cluster list`.",
 	}
 	return cli.Parent(c, &cobra.Command{
 		Use:   "secret FILE",
 		Short: "Generate a shared secret for the cluster nodes",
-		Long: "Generate a shared secret for the cluster nodes. Copy the file to each node, and name it with --cluster-secret-file.\n" +
-			"A program that has the secret can read and change all sessions and messages.",
+		Long: "Generate a shared secret for the cluster nodes. Copy the file to each node and pass it with --cluster-secret-file.\n" +
+			"Anyone with the secret can read and change all sessions and messages.",
 		Example: "  myelin cluster secret cluster.secret",
 		Args:    cli.OneArgument("the name of a file", "write `myelin cluster secret cluster.secret`"),
 		RunE: func(c *cobra.Command, args []string) error {
 			secret := []byte(strings.TrimSpace(mesh.NewSecret()) + "\n")
-			const hint = "all nodes need the same secret; use this one, or name another file"
+			const hint = "all nodes need the same secret; use this one, or choose another file"
 			if err := cli.CreateNew(args[0], secret, 0o600, hint); err != nil {
 				return err
 			}
@@ -49,7 +49,7 @@ func backUp(ctx context.Context, dir, to string, out, notes io.Writer) error {
 		return err
 	}
 	if x.LogFault != nil {
-		fmt.Fprintf(notes, "myelin: note: the backup may lack the node's last changes, usually those of one second: %v\n", x.LogFault)
+		fmt.Fprintf(notes, "myelin: note: the backup may be missing the node's latest changes, usually the last second: %v\n", x.LogFault)
 	}
 	when := ""
 	if !x.Time.IsZero() {

@@ -27,8 +27,8 @@ func drainCommand(c *cobra.Command, o api.Operation, params map[string]any) part
 	var d drainer
 	c.Use = "drain [NODE]"
 	c.Args = cli.WantArgs(0, 1)
-	c.Long += " Default: the node that is asked."
-	cli.DurationVar(c, &d.wait, "wait", "wait up to this long until the cluster allows the drain and the node has no clients")
+	c.Long += " Default: the node that receives the request."
+	cli.DurationVar(c, &d.wait, "wait", "maximum time to wait for the cluster to allow the drain and for all clients to leave")
 	return func(caller *api.Caller, call part.Call) error {
 		return d.run(c.Context(), caller, params, func(ctx context.Context) error { return call(ctx, o) })
 	}
@@ -59,7 +59,7 @@ func (d *drainer) run(ctx context.Context, caller *api.Caller, params map[string
 		}
 		return api.Problem{
 			Status: http.StatusConflict, Detail: fmt.Sprintf("node %s is still %s after %v", n.Name, n.State, d.wait),
-			Hint: "give a longer --wait or a higher --rate",
+			Hint: "increase --wait or --rate",
 		}
 	})
 }

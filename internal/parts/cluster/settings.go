@@ -26,27 +26,27 @@ var documentation string
 
 // Settings make the broker a node of a cluster.
 type Settings struct {
-	// Address at which this node listens for the other nodes, such as `:7883`, see docs/tasks/cluster.md. Beyond
-	// loopback it needs `secret_file` or certificates. Empty: the broker runs alone.
+	// Address to listen on for other nodes, such as `:7883`; see docs/tasks/cluster.md. A non-loopback address requires
+	// `secret_file` or certificates. Empty: the broker runs standalone.
 	Listen string `key:"listen" check:"address"`
-	// Cluster addresses of the nodes, as `host:port`, with or without this one. Commas separate them.
+	// Comma-separated cluster addresses of the nodes, as `host:port`. May include this node.
 	Join []string `key:"join" name:"join" check:"addresses"`
-	// Name of this node. It must be unique in the cluster, and must not change. Empty: the name of the machine.
+	// Name of this node. Must be unique in the cluster and must not change. Empty: the host name.
 	Name string `key:"name"`
 	// Address at which the other nodes reach this one, if it differs from `listen`, as in a container.
 	Advertise string `key:"advertise" check:"address"`
-	// Address at which clients reach this node, such as `mqtt1.example.org:8883`. A node that is drained gives it to
-	// its MQTT 5 clients.
+	// Address at which clients reach this node, such as `mqtt1.example.org:8883`. A node that is being drained sends
+	// this address to its MQTT 5 clients.
 	PublicAddress string `key:"public_address"`
-	// File from `myelin cluster secret`, the same on all nodes. They derive their TLS certificates from it.
+	// File created by `myelin cluster secret`, identical on all nodes. Nodes derive their TLS certificates from it.
 	SecretFile string `key:"secret_file,file"`
-	// PEM file with this node's certificate for the other nodes, instead of `secret_file`. The node follows changes of
-	// this file, `key` and `ca`, as `tls.reload` says.
+	// PEM file with this node's cluster certificate, as an alternative to `secret_file`. Changes to this file, `key`
+	// and `ca` are picked up according to `tls.reload`.
 	Cert string `key:"cert,file"`
-	// PEM file with the key of that certificate.
+	// PEM file with the private key for `cert`.
 	Key string `key:"key,file"`
-	// PEM file with the CA that signs the nodes' certificates. Every certificate that it has issued can join the
-	// cluster, so do not use it for clients.
+	// PEM file with the CA that signs the nodes' certificates. Any certificate issued by this CA can join the cluster,
+	// so do not use it for clients.
 	CA string `key:"ca,file"`
 }
 
@@ -79,7 +79,7 @@ func finish(cfg *config.Config, places map[string]fault.Fault) (all fault.Faults
 	add := func(key, what, hint string) { all = append(all, places[key].With(what, hint)) }
 	machine, err := os.Hostname()
 	if c.Name == "" && err != nil {
-		add("cluster.listen", err.Error(), "name the node with --cluster-name")
+		add("cluster.listen", err.Error(), "set the node name with --cluster-name")
 	}
 	cfg.Node = cmp.Or(c.Name, machine)
 	if cfg.Durability != "fsync" {
@@ -90,10 +90,10 @@ func finish(cfg *config.Config, places map[string]fault.Fault) (all fault.Faults
 	case certificates && c.SecretFile != "":
 		add("cluster.secret_file", "the cluster has both a secret and certificates", "remove one of them")
 	case certificates && (c.Cert == "" || c.Key == "" || c.CA == ""):
-		add("cluster.listen", "cluster.cert, cluster.key and cluster.ca belong together", "set all three")
+		add("cluster.listen", "cluster.cert, cluster.key and cluster.ca must be set together", "set all three")
 	case !certificates && c.SecretFile == "" && !config.IsLoopback(host):
-		add("cluster.listen", "cluster.listen: beyond loopback the nodes need a secret or certificates",
-			"run `myelin cluster secret FILE`, copy the file to all nodes, and name it with --cluster-secret-file")
+		add("cluster.listen", "cluster.listen: a non-loopback address requires a secret or certificates",
+			"run `myelin cluster secret FILE`, copy the file to all nodes, and pass it with --cluster-secret-file")
 	}
 	return all
 }
@@ -107,21 +107,21 @@ func check(c config.Config, _ []string, log *slog.Logger) error {
 	case !listens && !joins:
 		return nil
 	case strconv.IntSize == 32: // NATS panics at an unaligned atomic operation
-		return fault.New("a 32-bit program cannot be a node of a cluster", "use a 64-bit system, or make this broker a leaf")
+		return fault.New("a 32-bit build cannot be a cluster node", "use a 64-bit system, or make this broker a leaf")
 	case !listens:
 		return fault.New("cluster.join needs cluster.listen", "add --cluster-listen :7883")
 	case !joins:
-		return fault.New("cluster.listen needs cluster.join", "name the nodes with --join host:port,host:port")
+		return fault.New("cluster.listen needs cluster.join", "list the nodes with --join host:port,host:port")
 	}
 	files, err := openCertificates(c, log)
 	if err == nil {
 		_, err = meshOptions(c, files)
 	}
 	if slices.ContainsFunc(c.Listeners, func(l config.Listener) bool { return strings.HasSuffix(l.URL, "://"+own.Listen) }) {
-		err = errors.Join(err, fault.New("cluster.listen has the address of a listener", "give the cluster its own port, such as 7883"))
+		err = errors.Join(err, fault.New("cluster.listen conflicts with a listener", "give the cluster its own port, such as 7883"))
 	}
 	if c.Broker.MaxPacketSize > cluster.MaxPacket {
-		tooLarge := fmt.Errorf("limits.max_packet_size: a cluster takes packets of up to %d MiB", cluster.MaxPacket>>20)
+		tooLarge := fmt.Errorf("limits.max_packet_size: a cluster supports packets of up to %d MiB", cluster.MaxPacket>>20)
 		err = errors.Join(err, fault.WithHint(tooLarge, "lower the setting"))
 	}
 	return err
@@ -153,7 +153,7 @@ func clusterTLS(c Settings, files *certs.Set) (t *tls.Config, err error) {
 	}
 	if err != nil {
 		return nil, fault.WithHint(fmt.Errorf("read the cluster's secret in %s: %w", c.SecretFile, readable.Cause(err)),
-			"copy the file from another node, or make one for a new cluster with `myelin cluster secret`")
+			"copy the file from another node, or create one for a new cluster with `myelin cluster secret`")
 	}
 	return t, nil
 }

@@ -42,7 +42,7 @@ func (a *API) operations() []api.Operation {
 		api.Op("forwards", get, forwardsPath, api.Read,
 			"List bridges, sinks and the message history, with their backlogs and last errors.", a.forwards),
 		forwardOp(a, "forward-pause", post, one+"/pause", api.Operate,
-			"Pause forwarding, even across restarts. Messages wait in the queue.", pauseForward(true)),
+			"Pause forwarding. Messages stay queued, and the pause persists across restarts.", pauseForward(true)),
 		forwardOp(a, "forward-resume", post, one+"/resume", api.Operate, "Resume forwarding.", pauseForward(false)),
 		forwardOp(a, "forward-skip", post, one+"/skip", api.Operate,
 			"Move the first queued message to the dead-letter queue and show it.", skipMessage),
@@ -65,31 +65,31 @@ func (a *API) operations() []api.Operation {
 // Forward describes a bridge, a sink or the history. Its counters restart with the process that runs it.
 type Forward struct {
 	Name           string            `json:"name"`
-	Kind           string            `json:"kind,omitempty" doc:"bridge, leaf, history, or the kind of a sink."`
-	State          string            `json:"state" doc:"up, idle (no message has tried its destination yet), waiting (its destination is away or refuses it), paused, starting, removed (the configuration no longer has it) or elsewhere (its node does not answer)."`
-	Node           string            `json:"node,omitempty" doc:"The node of the cluster that runs it."`
-	Backlog        int               `json:"backlog" doc:"Messages that the destination does not have yet."`
-	Oldest         time.Time         `json:"oldest,omitzero" doc:"When the oldest of them arrived."`
-	Rejected       int               `json:"rejected" doc:"Messages that are set aside."`
-	Dropped        uint64            `json:"dropped" doc:"Messages that are lost."`
-	Problem        string            `json:"problem,omitempty" doc:"Why it waits, or what does not work although it is up."`
-	Hint           string            `json:"hint,omitempty" doc:"What to do."`
+	Kind           string            `json:"kind,omitempty" doc:"bridge, leaf, history, or the sink type."`
+	State          string            `json:"state" doc:"up, idle (destination not tried yet), waiting (destination unavailable or refusing), paused, starting, removed (no longer configured) or elsewhere (its node does not respond)."`
+	Node           string            `json:"node,omitempty" doc:"Cluster node that runs the forward."`
+	Backlog        int               `json:"backlog" doc:"Messages not yet delivered to the destination."`
+	Oldest         time.Time         `json:"oldest,omitzero" doc:"When the oldest queued message arrived."`
+	Rejected       int               `json:"rejected" doc:"Messages in the dead-letter queue."`
+	Dropped        uint64            `json:"dropped" doc:"Lost messages."`
+	Problem        string            `json:"problem,omitempty" doc:"Why the forward is waiting, or what is failing while it is up."`
+	Hint           string            `json:"hint,omitempty" doc:"Suggested fix."`
 	Destination    string            `json:"destination,omitempty" wide:"1"`
 	Since          time.Time         `json:"since" wide:"1" doc:"When the state last changed."`
-	LastError      string            `json:"last_error,omitempty" wide:"1" doc:"It stays when the forward works again."`
+	LastError      string            `json:"last_error,omitempty" wide:"1" doc:"Kept after the forward recovers."`
 	LastErrorAt    time.Time         `json:"last_error_at,omitzero" wide:"1"`
 	BacklogBytes   int64             `json:"backlog_bytes" wide:"1" unit:"bytes"`
-	MaxQueued      int64             `json:"max_queued,omitempty" wide:"1" unit:"bytes" doc:"The limit for backlog_bytes. Absent: none."`
-	Holds          bool              `json:"holds,omitempty" wide:"1" doc:"It collects messages for up to an hour on purpose."`
-	Forwarded      uint64            `json:"forwarded" wide:"1" doc:"Messages that the destination has taken."`
-	Received       uint64            `json:"received" wide:"1" doc:"Messages that a bridge has brought in."`
+	MaxQueued      int64             `json:"max_queued,omitempty" wide:"1" unit:"bytes" doc:"Limit for backlog_bytes. Omitted if unlimited."`
+	Holds          bool              `json:"holds,omitempty" wide:"1" doc:"The forward deliberately holds messages for up to an hour."`
+	Forwarded      uint64            `json:"forwarded" wide:"1" doc:"Messages accepted by the destination."`
+	Received       uint64            `json:"received" wide:"1" doc:"Messages received over a bridge."`
 	Retries        uint64            `json:"retries" wide:"1"`
 	Drops          map[string]uint64 `json:"drops,omitempty" wide:"1" doc:"Lost messages by reason."`
-	LastDropAt     time.Time         `json:"last_drop_at,omitzero" wide:"1" doc:"When it last lost a message. The end of a loop is no loss."`
-	LastRejectedAt time.Time         `json:"last_rejected_at,omitzero" wide:"1" doc:"When it last set a message aside by itself."`
-	Session        string            `json:"session" wide:"1" doc:"The client identifier of its queue, for why and trace."`
-	Stored         bool              `json:"stored,omitempty" wide:"1" doc:"It is in the store, and the API can change it."`
-	File           string            `json:"file,omitempty" wide:"1" doc:"Otherwise the name of the configuration file, if there is one."`
+	LastDropAt     time.Time         `json:"last_drop_at,omitzero" wide:"1" doc:"When a message was last lost. Breaking a loop does not count."`
+	LastRejectedAt time.Time         `json:"last_rejected_at,omitzero" wide:"1" doc:"When a message was last dead-lettered automatically."`
+	Session        string            `json:"session" wide:"1" doc:"Client ID of the forward's queue, for why and trace."`
+	Stored         bool              `json:"stored,omitempty" wide:"1" doc:"The forward is stored and can be changed through the API."`
+	File           string            `json:"file,omitempty" wide:"1" doc:"If not stored, the name of the configuration file, if any."`
 }
 
 func describeForward(s *forward.Status) Forward {
@@ -223,7 +223,7 @@ type Skipped struct {
 // Text returns the answer for a terminal.
 func (s Skipped) Text() string {
 	m := s.Message
-	text := fmt.Sprintf("set aside: %s, published at %s", m.Topic, m.Time.Format(time.RFC3339))
+	text := fmt.Sprintf("moved to the dead-letter queue: %s, published at %s", m.Topic, m.Time.Format(time.RFC3339))
 	if m.Client != "" {
 		text += " by " + m.Client
 	}
@@ -242,7 +242,7 @@ func skipMessage(ctx context.Context, all *forward.Set, q *forward.Queue) (Skipp
 // RemovedForward is a forward that was deleted.
 type RemovedForward struct {
 	api.RemovedName
-	Messages int `json:"messages" doc:"Messages that were deleted with it, from its queue or set aside."`
+	Messages int `json:"messages" doc:"Queued and dead-lettered messages deleted with the forward."`
 }
 
 func deleteForward(_ context.Context, all *forward.Set, q *forward.Queue) (RemovedForward, error) {
@@ -252,14 +252,14 @@ func deleteForward(_ context.Context, all *forward.Set, q *forward.Queue) (Remov
 
 // RejectedMessage is a message that is set aside.
 type RejectedMessage struct {
-	At      time.Time `json:"at" doc:"When it was rejected."`
+	At      time.Time `json:"at" doc:"When the message was rejected."`
 	Topic   string    `json:"topic"`
 	Reason  string    `json:"reason"`
-	Payload string    `json:"payload,omitempty" doc:"Its first 1000 bytes, if it is text."`
-	Base64  []byte    `json:"payload_base64,omitempty" wide:"1" doc:"Its first 1000 bytes, if it is not."`
-	Size    int       `json:"size" wide:"1" doc:"Of the payload."`
-	Client  string    `json:"client_id,omitempty" wide:"1" doc:"Its publisher."`
-	Time    time.Time `json:"time" wide:"1" doc:"When it was published."`
+	Payload string    `json:"payload,omitempty" doc:"First 1000 bytes of a text payload."`
+	Base64  []byte    `json:"payload_base64,omitempty" wide:"1" doc:"First 1000 bytes of a binary payload."`
+	Size    int       `json:"size" wide:"1" doc:"Payload size."`
+	Client  string    `json:"client_id,omitempty" wide:"1" doc:"Publishing client."`
+	Time    time.Time `json:"time" wide:"1" doc:"When the message was published."`
 }
 
 func describeRejected(r *forward.Rejected) RejectedMessage {
@@ -279,7 +279,7 @@ func describeRejected(r *forward.Rejected) RejectedMessage {
 // RejectedMessages has the oldest messages that are set aside.
 type RejectedMessages struct {
 	api.Page[RejectedMessage]
-	Total int `json:"total" doc:"All that are set aside. The list ends after 1,000 messages or about 2 MiB."`
+	Total int `json:"total" doc:"Total number of dead letters. The list is limited to 1,000 messages or about 2 MiB."`
 }
 
 // Note returns a remark if the list is incomplete, and otherwise "".
@@ -287,7 +287,7 @@ func (p RejectedMessages) Note() string {
 	if len(p.Items) >= p.Total {
 		return ""
 	}
-	return fmt.Sprintf("these are the oldest %d of %d; a retry also takes the others", len(p.Items), p.Total)
+	return fmt.Sprintf("showing the oldest %d of %d; a retry includes the rest", len(p.Items), p.Total)
 }
 
 func rejectedMessages(ctx context.Context, _ *forward.Set, q *forward.Queue) (page RejectedMessages, _ error) {
@@ -319,8 +319,8 @@ type testForwardsIn struct {
 type ForwardPreview struct {
 	Name  string `json:"name"`
 	Kind  string `json:"kind"`
-	Sends string `json:"sends,omitempty" doc:"Absent: nothing."`
-	Error string `json:"error,omitempty" doc:"Why it would reject the message."`
+	Sends string `json:"sends,omitempty" doc:"Omitted if nothing would be sent."`
+	Error string `json:"error,omitempty" doc:"Why the message would be rejected."`
 }
 
 // ForwardPreviews has the forwards whose filters match a message.
@@ -345,7 +345,7 @@ func (p ForwardPreviews) Fails() bool {
 // indented formats a preview for a terminal. It shows either the output that a forward would send, or the reason why
 // the forward would reject the message.
 func indented(sends, rejection string) string {
-	text := cmp.Or(sends, "nothing: its conditions leave the message out")
+	text := cmp.Or(sends, "nothing: its conditions exclude the message")
 	if rejection != "" {
 		text = "rejected: " + rejection
 	}

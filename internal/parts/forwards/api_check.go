@@ -40,7 +40,7 @@ func Check(ctx context.Context, s *api.Server, set *forward.Set, name string) er
 func (f *Forward) Trouble(now time.Time) error {
 	age := func(t time.Time) time.Duration { return now.Sub(t).Round(time.Second) }
 	if f.State == string(forward.Elsewhere) {
-		return fault.New("the node that runs it does not answer", "`myelin ctl cluster list` shows the nodes")
+		return fault.New("the forward's node does not respond", "`myelin ctl cluster list` shows the nodes")
 	}
 	var found []string
 	hint := "`myelin ctl forward list` shows its backlog and its last error"
@@ -49,7 +49,7 @@ func (f *Forward) Trouble(now time.Time) error {
 		for _, why := range slices.Sorted(maps.Keys(f.Drops)) {
 			counts = append(counts, fmt.Sprintf("%s: %d", why, f.Drops[why]))
 		}
-		found = append(found, "it drops messages ("+strings.Join(counts, ", ")+")")
+		found = append(found, "messages are being dropped ("+strings.Join(counts, ", ")+")")
 		hint = "the broker's log names the topics; for queue_full raise max_queued, for too_old max_age"
 	}
 	rejections := f.recentRejections(now)
@@ -58,14 +58,14 @@ func (f *Forward) Trouble(now time.Time) error {
 	}
 	switch {
 	case !f.Holds && !f.Oldest.IsZero() && age(f.Oldest) > longWait:
-		found = append(found, fmt.Sprintf("its oldest message has waited for %v", age(f.Oldest)))
+		found = append(found, fmt.Sprintf("the oldest message has been queued for %v", age(f.Oldest)))
 	case f.State == string(forward.Waiting) && age(f.Since) > longWait: // a bridge that only brings messages has no backlog
-		found = append(found, fmt.Sprintf("it has not worked for %v", age(f.Since)))
+		found = append(found, fmt.Sprintf("the forward has not worked for %v", age(f.Since)))
 	}
 	if found == nil {
 		return nil
 	}
-	text := fmt.Sprintf("%s; it is %s, with a backlog of %d", strings.Join(found, ", and "), f.State, f.Backlog)
+	text := fmt.Sprintf("%s (state: %s, backlog: %d)", strings.Join(found, ", and "), f.State, f.Backlog)
 	if f.Problem != "" && f.Problem != rejections {
 		text += ": " + f.Problem
 	}
@@ -77,5 +77,5 @@ func (f *Forward) recentRejections(now time.Time) string {
 	if f.Rejected == 0 || now.Sub(f.LastRejectedAt) >= recentDrop {
 		return ""
 	}
-	return "it has set " + phrase.Count(f.Rejected, "message") + " aside"
+	return "the dead-letter queue has " + phrase.Count(f.Rejected, "message")
 }

@@ -11,12 +11,12 @@ import (
 
 // Leaf describes the connection from a leaf to its cluster.
 type Leaf struct {
-	Name          string     `json:"name" doc:"The client identifier in the cluster."`
+	Name          string     `json:"name" doc:"Client ID in the cluster."`
 	State         string     `json:"state" doc:"up or down."`
 	Since         time.Time  `json:"since" doc:"When the state last changed."`
-	Server        string     `json:"server,omitempty" doc:"Of this connection, or of the last attempt."`
-	Problem       string     `json:"problem,omitempty" doc:"Why the line is down, or why messages wait."`
-	DeniedFilters []string   `json:"denied_filters,omitempty" doc:"Subscriptions that the cluster has refused."`
+	Server        string     `json:"server,omitempty" doc:"Server of the current connection or the last attempt."`
+	Problem       string     `json:"problem,omitempty" doc:"Why the link is down or messages are waiting."`
+	DeniedFilters []string   `json:"denied_filters,omitempty" doc:"Subscriptions refused by the cluster."`
 	Queued        int        `json:"queued" doc:"Messages that the cluster has not acknowledged yet."`
 	Directions    []LeafFlow `json:"directions"`
 }

@@ -40,23 +40,23 @@ type previewIn struct {
 	Settings
 	Webhook api.SecretParam `json:"webhook,omitempty" doc:"For http: the URL, with placeholders such as {room}."`
 	Topic   string          `json:"topic,omitempty" doc:"Topic of a message to use instead of real ones."`
-	Payload string          `json:"payload,omitempty" doc:"Its payload as text."`
+	Payload string          `json:"payload,omitempty" doc:"Payload of that message, as text."`
 }
 
 // PreviewedMessage is a message, and what a forward would make of it. Long texts are cut.
 type PreviewedMessage struct {
 	Topic   string    `json:"topic"`
-	Payload *string   `json:"payload,omitempty" doc:"Absent: it is not text."`
-	Size    int       `json:"size" doc:"Of the payload."`
-	At      time.Time `json:"at" doc:"When it was published."`
-	Sends   string    `json:"sends,omitempty" doc:"Absent: nothing."`
-	Error   string    `json:"error,omitempty" doc:"Why it would reject the message."`
+	Payload *string   `json:"payload,omitempty" doc:"Omitted if the payload is not text."`
+	Size    int       `json:"size" doc:"Payload size."`
+	At      time.Time `json:"at" doc:"When the message was published."`
+	Sends   string    `json:"sends,omitempty" doc:"Omitted if nothing would be sent."`
+	Error   string    `json:"error,omitempty" doc:"Why the message would be rejected."`
 }
 
 // PreviewedMessages holds previews for up to 10 topics, using the newest message of each topic.
 type PreviewedMessages struct {
 	Messages []PreviewedMessage `json:"messages" doc:"Newest first."`
-	Topics   int                `json:"topics,omitempty" doc:"Matching topics that it has found. It does not look at all messages, so there may be more."`
+	Topics   int                `json:"topics,omitempty" doc:"Matching topics found. Not all messages are searched, so there may be more."`
 }
 
 // Text returns the newest message for a terminal.

@@ -22,13 +22,13 @@ func (a *API) storedOperations() []api.Operation {
 	return []api.Operation{
 		storedOp(a, "forward-stored", get, path, "List bridges and sinks added at runtime.", (*Service).listStored),
 		storedOp(a, "forward-preview", post, path+"/preview",
-			"Preview what a bridge or sink would send before you add it. It takes the newest messages that match, or a given one.",
+			"Preview what a bridge or sink would send before you add it. Uses the newest matching messages, or one that you supply.",
 			(*Service).preview).With(api.Unlogged),
 		storedOp(a, "forward-check", post, path+"/test",
 			"Check that a bridge or sink can connect and log in to its destination. Nothing is delivered or stored.", (*Service).tryEntry),
 		storedOp(a, "forward-add", post, path, "Add a bridge or sink. It starts immediately.", (*Service).addEntry),
 		storedOp(a, "forward-remove", del, path+"/{forward}",
-			"Remove a stored bridge or sink. Messages that wait for it stay until you delete them.", (*Service).removeEntry),
+			"Remove a stored bridge or sink. Its queued messages are kept until you delete them.", (*Service).removeEntry),
 	}
 }
 
@@ -39,7 +39,7 @@ func storedOp[In, Out any](a *API, name, method, path, doc string, f func(*Servi
 		if a.service == nil || a.service.shelf == nil {
 			return out, api.Problem{
 				Status: http.StatusConflict, Detail: "only a broker with a data directory can store bridges and sinks",
-				Hint: "write them into the broker's file, and reload",
+				Hint: "add them to the configuration file and reload",
 			}
 		}
 		out, err = f(a.service, ctx, in)
@@ -60,8 +60,8 @@ func invalidEntry(err error) api.Problem {
 type StoredForward struct {
 	Name string `json:"name"`
 	Settings
-	Secrets []string `json:"secrets,omitempty" doc:"The names of the secrets that it has. An edit must give them again."`
-	Unused  string   `json:"unused,omitempty" doc:"Why it does not run. Absent: it runs."`
+	Secrets []string `json:"secrets,omitempty" doc:"Names of the stored secrets. An edit must supply them again."`
+	Unused  string   `json:"unused,omitempty" doc:"Why the forward is not running. Omitted if it is."`
 }
 
 func (s *Service) listStored(context.Context, *api.None) (page api.Page[StoredForward], _ error) {
@@ -80,10 +80,10 @@ func (s *Service) listStored(context.Context, *api.None) (page api.Page[StoredFo
 
 // Trial is the result of a test of the connection.
 type Trial struct {
-	Passed  []string `json:"passed" doc:"The steps that have worked."`
-	Problem string   `json:"problem,omitempty" doc:"Why the next step has failed. Absent: all have worked."`
-	Hint    string   `json:"hint,omitempty" doc:"What to do."`
-	YAML    string   `json:"yaml" doc:"The same bridge or sink for the configuration file. It names files for the secrets and certificates."`
+	Passed  []string `json:"passed" doc:"Steps that succeeded."`
+	Problem string   `json:"problem,omitempty" doc:"Why the next step failed. Omitted if all succeeded."`
+	Hint    string   `json:"hint,omitempty" doc:"Suggested fix."`
+	YAML    string   `json:"yaml" doc:"The same bridge or sink as YAML for the configuration file. Secrets and certificates refer to files."`
 }
 
 // Text returns the answer for a terminal.
@@ -129,7 +129,7 @@ func (s *Service) tryEntry(ctx context.Context, e *Entry) (Trial, error) {
 
 type addIn struct {
 	Entry
-	Replace bool `json:"replace,omitempty" doc:"Replace a stored one of this name. Its queue stays, but none of its settings and secrets."`
+	Replace bool `json:"replace,omitempty" doc:"Replace the stored forward of this name. Keeps its queue, but no settings or secrets."`
 }
 
 func (s *Service) addEntry(ctx context.Context, in *addIn) (api.Stored, error) {
@@ -146,14 +146,14 @@ func (s *Service) addEntry(ctx context.Context, in *addIn) (api.Stored, error) {
 
 type removeIn struct {
 	Forward string `path:"forward" doc:"Name of the stored bridge or sink."`
-	Discard bool   `query:"discard" doc:"Delete its waiting and rejected messages, too."`
+	Discard bool   `query:"discard" doc:"Also delete its queued and rejected messages."`
 }
 
 // RemovedEntry is a stored forward that was removed.
 type RemovedEntry struct {
 	Removed string `json:"removed"`
-	Kept    int    `json:"kept" doc:"Waiting and rejected messages that stay. A new forward of the same name gets them."`
-	Deleted int    `json:"deleted" doc:"Such messages that were deleted."`
+	Kept    int    `json:"kept" doc:"Queued and rejected messages kept. A new forward of the same name inherits them."`
+	Deleted int    `json:"deleted" doc:"Queued and rejected messages deleted."`
 }
 
 // Text returns the answer for a terminal.
@@ -161,12 +161,12 @@ func (r RemovedEntry) Text() string {
 	text := "removed " + phrase.Printable(r.Removed)
 	switch {
 	case r.Kept > 0:
-		return fmt.Sprintf("%s; messages that stay: %d\nadd it again to pass them on, or run `myelin ctl forward prune %s`\n",
+		return fmt.Sprintf("%s; messages kept: %d\nadd it again to deliver them, or run `myelin ctl forward prune %s`\n",
 			text, r.Kept, phrase.ShellWord(r.Removed))
 	case r.Deleted > 0:
-		return fmt.Sprintf("%s; messages that were deleted: %d\n", text, r.Deleted)
+		return fmt.Sprintf("%s; messages deleted: %d\n", text, r.Deleted)
 	}
-	return text + "; no message was waiting for it\n"
+	return text + "; no messages were queued\n"
 }
 
 // removeEntry removes a stored forward, and deletes its queue if that is empty or in.Discard is set. It runs on the

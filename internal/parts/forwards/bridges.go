@@ -85,7 +85,7 @@ func hostName() string {
 // checkUsesTLS returns an error if any of the addresses does not use TLS.
 func checkUsesTLS(urls []string) error {
 	if t, found := withoutTLS(urls); found {
-		return fault.New(fmt.Sprintf("%s does not use TLS, but the bridge has settings for it", t), "write mqtts://")
+		return fault.New(fmt.Sprintf("%s does not use TLS, but the bridge has TLS settings", t), "write mqtts://")
 	}
 	return nil
 }

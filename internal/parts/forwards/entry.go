@@ -16,25 +16,25 @@ import (
 // include only settings that read no file and no environment variable. To make a new setting available in the API, add
 // it here and in keysOf.
 type Entry struct {
-	Name string `json:"name" use:"argreq" doc:"Name of the bridge or sink. It keeps its queue by that name."`
+	Name string `json:"name" use:"argreq" doc:"Name of the bridge or sink, which also identifies its queue."`
 	Settings
 	Secrets
 }
 
 // Settings holds the fields of an Entry that are not secret, which an administrator can read back.
 type Settings struct {
-	Kind    string   `json:"kind" use:"req" enum:"bridge,influxdb,postgres,http,prometheus,publish" doc:"Where the messages go."`
+	Kind    string   `json:"kind" use:"req" enum:"bridge,influxdb,postgres,http,prometheus,publish" doc:"Type of destination."`
 	Address address  `json:"address,omitempty" doc:"URL of the server, for bridge, influxdb and postgres."`
-	Topics  []string `json:"topics,omitempty" doc:"Topic filter of the messages to pass on. In a sink, {room} is a + with a name."`
-	Except  []string `json:"except,omitempty" wide:"1" doc:"Topic filter of messages to leave out."`
+	Topics  []string `json:"topics,omitempty" doc:"Topic filter for messages to forward. In a sink, {room} is a named + wildcard."`
+	Except  []string `json:"except,omitempty" wide:"1" doc:"Topic filter for messages to exclude."`
 
 	Username string   `json:"username,omitempty" wide:"1" doc:"User name, for bridge and for InfluxDB 1."`
 	Fetch    []string `json:"fetch,omitempty" wide:"1" doc:"For bridge: topic filter of the messages to fetch."`
 	Prefix   string   `json:"prefix,omitempty" wide:"1" doc:"For bridge: prefix for all topics on the remote broker, such as sites/oslo/."`
-	ClientID string   `json:"client_id,omitempty" wide:"1" doc:"For bridge: its client identifier. Empty: HOST.NAME."`
+	ClientID string   `json:"client_id,omitempty" wide:"1" doc:"For bridge: client ID. Empty: HOST.NAME."`
 	Version  string   `json:"version,omitempty" wide:"1" doc:"For bridge: 5.0 or 3.1.1. Empty: the best one that works."`
-	QoS      string   `json:"qos,omitempty" wide:"1" doc:"0, 1 or 2: the maximum for bridge, and that of the copies for publish."`
-	Retain   *bool    `json:"retain,omitempty" wide:"1" doc:"Whether messages are retained. By default bridge keeps the flag, and publish sets none."`
+	QoS      string   `json:"qos,omitempty" wide:"1" doc:"0, 1 or 2. For bridge: the maximum QoS. For publish: the QoS of the copies."`
+	Retain   *bool    `json:"retain,omitempty" wide:"1" doc:"Whether messages are retained. By default, bridge keeps the flag and publish clears it."`
 
 	Org         string   `json:"org,omitempty" wide:"1" doc:"Organization, for InfluxDB 2."`
 	Bucket      string   `json:"bucket,omitempty" wide:"1" doc:"Bucket, for InfluxDB 2."`
@@ -42,24 +42,24 @@ type Settings struct {
 	Measurement string   `json:"measurement,omitempty" wide:"1" doc:"For influxdb. Empty: mqtt."`
 	Table       string   `json:"table,omitempty" wide:"1" doc:"For postgres. Empty: mqtt_messages."`
 	Columns     []string `json:"columns,omitempty" wide:"1" log:"hidden" doc:"For postgres: NAME=EXPRESSION for a column."`
-	UpdateBy    []string `json:"update_by,omitempty" wide:"1" doc:"For postgres: a column of the key by which a message replaces a row."`
-	Fields      []string `json:"fields,omitempty" wide:"1" log:"hidden" doc:"For http: NAME=EXPRESSION for a field of the object that it posts."`
+	UpdateBy    []string `json:"update_by,omitempty" wide:"1" doc:"For postgres: a key column that identifies the row a message replaces."`
+	Fields      []string `json:"fields,omitempty" wide:"1" log:"hidden" doc:"For http: NAME=EXPRESSION for a field of the posted object."`
 	Batch       bool     `json:"batch,omitempty" wide:"1" doc:"For http: post arrays of messages."`
 	NewTopic    string   `json:"new_topic,omitempty" wide:"1" doc:"For publish: the topic of the copies, with placeholders such as {room}."`
 
-	Where    string   `json:"where,omitempty" wide:"1" log:"hidden" doc:"For sinks: a condition that a message must fulfil."`
+	Where    string   `json:"where,omitempty" wide:"1" log:"hidden" doc:"For sinks: a condition that a message must meet."`
 	Time     string   `json:"time,omitempty" wide:"1" doc:"For sinks: an expression for the time of a message."`
-	TimeZone string   `json:"time_zone,omitempty" wide:"1" doc:"For sinks: the zone of times that state none, such as Europe/Berlin."`
-	Each     string   `json:"each,omitempty" wide:"1" doc:"For sinks: an expression for a list, whose elements are sent one by one."`
+	TimeZone string   `json:"time_zone,omitempty" wide:"1" doc:"For sinks: time zone for times without one, such as Europe/Berlin."`
+	Each     string   `json:"each,omitempty" wide:"1" doc:"For sinks: an expression returning a list. Each element is sent separately."`
 	Content  string   `json:"content,omitempty" wide:"1" log:"hidden" doc:"For sinks: an expression for what is sent in place of the payload."`
 	Tags     []string `json:"tags,omitempty" wide:"1" log:"hidden" doc:"For influxdb and prometheus: NAME=EXPRESSION for a tag."`
 	Texts    []string `json:"texts,omitempty" wide:"1" log:"hidden" doc:"For influxdb: NAME=EXPRESSION for a text field."`
 
-	MaxAge     string          `json:"max_age,omitempty" wide:"1" doc:"Age from which a waiting message is dropped, such as 1h."`
-	MaxQueued  string          `json:"max_queued,omitempty" wide:"1" doc:"Size of the queue, such as 100MiB."`
-	CA         api.SecretParam `json:"ca,omitempty" wide:"1" doc:"The CA certificates to trust, as PEM. Empty: those of the system."`
+	MaxAge     string          `json:"max_age,omitempty" wide:"1" doc:"Drop queued messages at this age, such as 1h."`
+	MaxQueued  string          `json:"max_queued,omitempty" wide:"1" doc:"Maximum queue size, such as 100MiB."`
+	CA         api.SecretParam `json:"ca,omitempty" wide:"1" doc:"CA certificates to trust, as PEM. Empty: the system's CAs."`
 	Cert       api.SecretParam `json:"cert,omitempty" wide:"1" doc:"The client certificate, as PEM."`
-	ServerName string          `json:"server_name,omitempty" wide:"1" doc:"The name in the server's certificate. Empty: its host."`
+	ServerName string          `json:"server_name,omitempty" wide:"1" doc:"Name expected in the server's certificate. Empty: its host name."`
 	Insecure   bool            `json:"insecure,omitempty" wide:"1" doc:"Accept any certificate."`
 }
 
@@ -67,9 +67,9 @@ type Settings struct {
 type Secrets struct {
 	Password      api.SecretParam `json:"password,omitempty" doc:"The password, or the token for InfluxDB 2 and 3."`
 	Webhook       api.SecretParam `json:"webhook,omitempty" doc:"For http: the URL, with placeholders such as {room}."`
-	Authorization api.SecretParam `json:"authorization,omitempty" doc:"For http: the value of the header Authorization."`
-	Headers       api.SecretParam `json:"headers,omitempty" doc:"For http: further headers, as lines of NAME: VALUE."`
-	Key           api.SecretParam `json:"key,omitempty" doc:"The key of the client certificate, as PEM without a password."`
+	Authorization api.SecretParam `json:"authorization,omitempty" doc:"For http: value of the Authorization header."`
+	Headers       api.SecretParam `json:"headers,omitempty" doc:"For http: additional headers, one NAME: VALUE per line."`
+	Key           api.SecretParam `json:"key,omitempty" doc:"Private key of the client certificate, as unencrypted PEM."`
 }
 
 // names returns the sorted names of the secrets that are set.

@@ -93,12 +93,12 @@ func asInFile(e *Entry, keys map[string]string) (map[string]any, error) {
 			return nil, fault.New("address: the URL of a webhook is a secret", "give it as webhook, or in a file with --webhook-file")
 		}
 		if !known {
-			return nil, fmt.Errorf("%s: the kind %s does not have this setting", field, fault.Quote(e.Kind))
+			return nil, fmt.Errorf("%s: kind %s does not support this setting", field, fault.Quote(e.Kind))
 		}
 		if lines, has := map[string][]string{"tags": e.Tags, "texts": e.Texts, "columns": e.Columns, "fields": e.Fields}[field]; has {
 			named, ok := splitAll(lines, "=")
 			if !ok {
-				return nil, fault.New(field+": expected NAME=EXPRESSION, and each name once", "for example watts=payload.power")
+				return nil, fault.New(field+": expected NAME=EXPRESSION, with unique names", "for example watts=payload.power")
 			}
 			value = named
 		}
@@ -153,24 +153,24 @@ func (e *Entry) pastedTLS() (*tls.Config, error) {
 	const hint = "paste the text from -----BEGIN to the end of the file"
 	c := &tls.Config{ServerName: e.ServerName, InsecureSkipVerify: e.Insecure, MinVersion: tls.VersionTLS12}
 	if strings.Contains(string(e.CA+e.Cert), "PRIVATE KEY") { // these two are shown
-		return nil, fault.New("key: a certificate has a private key in its text", "give the key separately")
+		return nil, fault.New("key: a certificate's text contains a private key", "give the key separately")
 	}
 	if e.CA != "" {
 		c.RootCAs = x509.NewCertPool()
 		ok := c.RootCAs.AppendCertsFromPEM([]byte(e.CA))
 		if !ok {
-			return nil, fault.New("ca: it has no certificate", hint)
+			return nil, fault.New("ca: no certificate found", hint)
 		}
 	}
 	switch {
 	case e.Cert == "" && e.Key == "":
 		return c, nil
 	case !strings.Contains(string(e.Cert), "-----BEGIN CERTIFICATE-----"):
-		return nil, fault.New("cert: it has no certificate", hint)
+		return nil, fault.New("cert: no certificate found", hint)
 	}
 	own, err := tls.X509KeyPair([]byte(e.Cert), []byte(e.Key))
 	if err != nil {
-		return nil, fault.New("key: it is not the unencrypted key of the certificate", hint)
+		return nil, fault.New("key: not the certificate's unencrypted private key", hint)
 	}
 	c.Certificates = []tls.Certificate{own}
 	return c, nil
@@ -188,7 +188,7 @@ func (e *Entry) header() (_ map[string]string, ok bool) {
 func (s *Service) compileSink(e *Entry, document map[string]any, pasted *tls.Config) (compiled, error) {
 	header, ok := e.header()
 	if !ok {
-		return compiled{}, fault.New("headers: expected lines of NAME: VALUE, and each name once", "for example X-Api-Key: 1234")
+		return compiled{}, fault.New("headers: expected lines of NAME: VALUE, with unique names", "for example X-Api-Key: 1234")
 	}
 	if section, _ := document["http"].(map[string]any); section != nil {
 		section["header"] = header
@@ -206,7 +206,7 @@ func (s *Service) compileSink(e *Entry, document map[string]any, pasted *tls.Con
 	return compiled{sink.Specs(sinks, nil, &s.values)[0], sinks, try}, nil
 }
 
-var errUnwritable = errors.New("a setting has a text that YAML cannot hold")
+var errUnwritable = errors.New("a setting contains text that YAML cannot represent")
 
 func (s *Service) compileBridge(e *Entry, document map[string]any, pasted *tls.Config) (compiled, error) {
 	if err := checkBridge(e); err != nil {
@@ -238,17 +238,17 @@ func checkBridge(e *Entry) error {
 	wrong := dial.CheckRemote("address", string(e.Address), "broker")
 	switch {
 	case strings.Contains(string(e.Address), "?"): // first, so that no error quotes a secret
-		return fault.New("address: it must not contain a query", "give the user name and the password separately")
+		return fault.New("address: must not contain a query", "give the user name and the password separately")
 	case wrong != nil:
 		return wrong
 	case len(e.Topics)+len(e.Fetch) == 0:
-		return fault.New("topics: the bridge has nothing to send, and nothing to fetch", "name a filter, such as home/#")
+		return fault.New("topics: the bridge has nothing to send or fetch", "add a filter, such as home/#")
 	case strings.ContainsAny(e.Prefix, "+#"):
-		return fault.New("prefix: it has a wildcard", "for example sites/oslo/")
+		return fault.New("prefix: must not contain a wildcard", "for example sites/oslo/")
 	case !slices.Contains([]string{"", "0", "1", "2"}, e.QoS):
-		return fault.New("qos: "+fault.Quote(e.QoS)+" is no QoS", "write 0, 1 or 2")
+		return fault.New("qos: "+fault.Quote(e.QoS)+" is not a valid QoS", "write 0, 1 or 2")
 	case len(e.Password) > 65535:
-		return errors.New("password: it is longer than 65,535 bytes")
+		return errors.New("password: longer than 65,535 bytes")
 	case e.CA+e.Cert == "" && e.ServerName == "" && !e.Insecure:
 		return nil
 	}

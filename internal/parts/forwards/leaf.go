@@ -20,32 +20,32 @@ import (
 // LeafSettings configure a leaf: a standalone broker that connects to a cluster or another broker over an unreliable
 // network.
 type LeafSettings struct {
-	// URLs at which the cluster accepts clients, such as `mqtts://node1.example.org`, see docs/tasks/leaf.md. Commas
-	// separate them. Empty: the broker is not a leaf.
+	// Comma-separated URLs at which the cluster accepts clients, such as `mqtts://node1.example.org`; see
+	// docs/tasks/leaf.md. Empty: the broker is not a leaf.
 	Join []string `key:"join"`
-	// Client identifier of this leaf in the cluster. It must be unique there. Empty: the name of the machine, with
-	// a suffix if the cluster already has a session of that name.
+	// Client ID of this leaf, which must be unique in the cluster. Empty: the host name, with a suffix if the cluster
+	// already has a session of that name.
 	Name string `key:"name"`
-	// Topic filters of the messages that go to the cluster. If `out` and `in` are both empty, all messages do.
+	// Topic filters for messages sent to the cluster. If `out` and `in` are both empty, all messages are sent.
 	Out []string `key:"out"`
-	// Topic filters of the messages that come from the cluster, without `prefix`.
+	// Topic filters for messages received from the cluster, without `prefix`.
 	In []string `key:"in"`
-	// What precedes the topics of both directions in the cluster, such as `sites/oslo/`.
+	// Topic prefix in the cluster, for both directions, such as `sites/oslo/`.
 	Prefix string `key:"prefix"`
 	// Topic in the cluster with the retained message `online` or `offline`. Empty: `leaf/NAME/state` after `prefix`.
 	// `off`: none.
 	StateTopic string `key:"state_topic"`
 	// User name in the cluster.
 	User string `key:"user"`
-	// File with that user's password. Like the following files, it is read again for each connection.
+	// File with the user's password. This file and the following ones are reread for each connection.
 	PasswordFile string `key:"password_file,file"`
 	// PEM file with the CA that signs the cluster's certificates. Empty: the system's CAs.
 	CA string `key:"ca,file"`
 	// PEM file with this leaf's client certificate.
 	Cert string `key:"cert,file"`
-	// PEM file with the key of that certificate.
+	// PEM file with the private key for `cert`.
 	Key string `key:"key,file"`
-	// Keep alive interval. The link counts as down when it has been silent for one and a half of them.
+	// Keep-alive interval. The link is considered down after 1.5 intervals of silence.
 	KeepAlive time.Duration `key:"keep_alive,seconds" default:"30s" range:"1s..1h"`
 }
 
@@ -57,11 +57,11 @@ func checkLeaf(c config.Config) error {
 	l := config.Of[LeafSettings](c)
 	switch joins := len(l.Addresses()) > 0; {
 	case !joins && len(l.Out)+len(l.In) > 0:
-		return fault.New("leaf.out and leaf.in need leaf.join", "name the cluster with --leaf-join mqtts://host")
+		return fault.New("leaf.out and leaf.in need leaf.join", "specify the cluster with --leaf-join mqtts://host")
 	case !joins:
 		return nil
 	case c.Node != "":
-		return fault.New("a node of a cluster cannot be a leaf", "remove leaf.join or cluster.listen")
+		return fault.New("a cluster node cannot be a leaf", "remove leaf.join or cluster.listen")
 	}
 	o, err := leafOptions(l)
 	if err != nil {
@@ -81,7 +81,7 @@ func leafOptions(l LeafSettings) (o bridge.Leaf, err error) {
 	}
 	if o.Name == "" {
 		if o.Name, err = os.Hostname(); err != nil {
-			return o, fault.WithHint(err, "name the leaf with --leaf-name")
+			return o, fault.WithHint(err, "set the leaf's name with --leaf-name")
 		}
 	}
 	if len(o.Out)+len(o.In) == 0 {

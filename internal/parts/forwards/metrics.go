@@ -39,31 +39,31 @@ func AddMetrics(s *metrics.Scrape, all []forward.Status) {
 		func(f *forward.Status) float64 {
 			return metrics.Truth(f.State == forward.Up || f.State == forward.Idle)
 		})
-	each("backlog_messages", "Messages that the destination does not have yet.",
+	each("backlog_messages", "Messages not yet delivered to the destination.",
 		func(f *forward.Status) float64 { return float64(f.Backlog) })
-	each("backlog_bytes", "Their topics and payloads.", func(f *forward.Status) float64 { return float64(f.BacklogBytes) })
-	limit := s.Metric("forward_max_queued_bytes", "The limit for these bytes. Absent for a forward without one, such as a leaf.", "forward")
+	each("backlog_bytes", "Topic and payload bytes in the backlog.", func(f *forward.Status) float64 { return float64(f.BacklogBytes) })
+	limit := s.Metric("forward_max_queued_bytes", "Size limit of the backlog. Omitted for a forward without one, such as a leaf.", "forward")
 	for _, f := range all {
 		if f.Limited() && f.State != forward.Elsewhere {
 			limit.Add(float64(f.MaxQueued), f.Name)
 		}
 	}
-	each("oldest_age_seconds", "How long the oldest of them has waited. The history counts only while it cannot write.",
+	each("oldest_age_seconds", "How long the oldest queued message has waited. For the history, counted only while it cannot write.",
 		func(f *forward.Status) float64 {
 			if f.Oldest.IsZero() || (f.Holds && f.State == forward.Up) {
 				return 0
 			}
 			return max(0, time.Since(f.Oldest).Seconds())
 		})
-	each("rejected_messages", "Messages in the dead-letter queue, which the destination has rejected.",
+	each("rejected_messages", "Messages rejected by the destination and held in the dead-letter queue.",
 		func(f *forward.Status) float64 { return float64(f.Rejected) })
 	each("retries_total", "Failures after which messages were sent again.", func(f *forward.Status) float64 { return float64(f.Retries) })
-	each("unset_clocks_total", "Readings that a sink has written with the time of their arrival, because the device's clock is not set.",
+	each("unset_clocks_total", "Readings that a sink wrote with their arrival time because the device's clock is not set.",
 		func(f *forward.Status) float64 { return float64(f.UnsetClocks) })
-	passed := s.Metric("forward_messages_total", "Messages that a destination has taken (out), or a bridge has brought (in).",
+	passed := s.Metric("forward_messages_total", "Messages accepted by a destination (out) or received over a bridge (in).",
 		"forward", "direction")
 	dropped := s.Metric("forward_messages_dropped_total",
-		"Messages that a forward has lost, or has left out on purpose, such as those with no_value.", "forward", "reason")
+		"Messages that a forward lost or deliberately skipped, such as those with no_value.", "forward", "reason")
 	for _, f := range all {
 		passed.Add(float64(f.Forwarded), f.Name, "out")
 		passed.Add(float64(f.Received), f.Name, "in")
@@ -78,10 +78,10 @@ func AddMetrics(s *metrics.Scrape, all []forward.Status) {
 // addLeafMetrics adds the metrics that only a leaf has.
 func addLeafMetrics(s *metrics.Scrape, f bridge.Status) {
 	s.Value("leaf_up", metrics.Truth(f.Up), "1 if the link from this leaf to its cluster is up.")
-	s.Value("leaf_connects_total", float64(f.Connects), "Times that the link came up.")
+	s.Value("leaf_connects_total", float64(f.Connects), "Times the link came up.")
 	s.Value("leaf_messages_queued", float64(f.Queued), "Messages that the cluster has not acknowledged yet.")
 	forwarded := s.Metric("leaf_messages_forwarded_total", "Messages forwarded to the cluster (out) and from it (in).", "direction")
-	retries := s.Metric("leaf_retries_total", "Refusals after which the leaf kept the message, to send it again.", "direction")
+	retries := s.Metric("leaf_retries_total", "Refusals after which the leaf kept the message for a retry.", "direction")
 	dropped := s.Metric("leaf_messages_dropped_total", "Messages that the leaf could not forward.", "direction", "reason")
 	for d, flow := range f.Flows {
 		direction := bridge.Direction(d).String()

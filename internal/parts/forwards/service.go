@@ -135,9 +135,9 @@ func nameTwice(c config.Config, name, kind, otherKind string) error {
 		}
 	}
 	at.Sort()
-	hint := "each has a queue by its name, so rename one"
+	hint := "the name identifies the queue, so rename one"
 	if len(at) > 1 {
-		hint += fmt.Sprintf("; the first is in line %d", at[0].Line)
+		hint += fmt.Sprintf("; the first is on line %d", at[0].Line)
 	}
 	return fault.Faults{at[len(at)-1].With(fmt.Sprintf("two forwards (%s and %s) have the name %q", kind, otherKind, name), hint)}
 }

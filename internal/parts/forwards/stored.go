@@ -24,7 +24,7 @@ const (
 )
 
 // errInFile is the error for a stored forward whose name is reserved, or is used in the configuration file.
-var errInFile = errors.New("the name belongs to the broker's configuration")
+var errInFile = errors.New("the name is already used in the broker's configuration")
 
 func (s *Service) openShelf() error {
 	if s.Catalog == nil {
@@ -159,7 +159,7 @@ func collecting(name string, r record, cause error) forward.Spec {
 			filters = append(filters, f)
 		}
 	}
-	err := fault.New("its stored settings are not valid: "+cause.Error(), "edit it, or remove it")
+	err := fault.New("its stored settings are not valid: "+cause.Error(), "edit or remove it")
 	limit, _ := setting.ParseSize(r.MaxQueued) // 0 is the default
 	return forward.Spec{
 		Name: name, Kind: r.Kind, MaxQueued: limit, Filters: forward.Patient(filters), Stored: true,

@@ -29,7 +29,7 @@ func warnings(c config.Config) (all fault.Faults) {
 	leaf := config.Of[LeafSettings](c)
 	file := fault.Fault{Where: c.Source.File}
 	if len(leaf.Addresses()) == 0 && leaf.Name+leaf.Prefix+leaf.StateTopic+leaf.User+leaf.PasswordFile+leaf.CA+leaf.Cert+leaf.Key != "" {
-		all = append(all, file.With("the leaf's settings have no effect without leaf.join", "name the cluster, or remove the settings"))
+		all = append(all, file.With("the leaf's settings have no effect without leaf.join", "set leaf.join, or remove these settings"))
 	}
 	return append(all, DoubtFilters(file, "the leaf", false, leaf.Out, leaf.In)...)
 }
@@ -38,7 +38,7 @@ func warnings(c config.Config) (all fault.Faults) {
 func DoubtExcept(at fault.Fault, who string, topics, except []string) (all fault.Faults) {
 	for _, f := range topics {
 		if i := slices.IndexFunc(except, func(x string) bool { return topic.Covers(x, f) }); i >= 0 {
-			all = append(all, at.With(who+" takes nothing from "+fault.Quote(f)+", because `except` has "+fault.Quote(except[i]),
+			all = append(all, at.With(who+" receives nothing from "+fault.Quote(f)+", because `except` contains "+fault.Quote(except[i]),
 				"narrow the filter in `except`"))
 		}
 	}
@@ -51,8 +51,8 @@ func DoubtFilters(at fault.Fault, who string, named bool, lists ...[]string) (al
 	for _, f := range slices.Compact(slices.Concat(lists...)) {
 		what, hint := acl.LintFilter(f)
 		if what == "" && !named && strings.Contains(f, "{") {
-			what = "takes the braces in " + fault.Quote(f) + " for ordinary characters"
-			hint = "write +; only sinks name levels"
+			what = "treats the braces in " + fault.Quote(f) + " as literal characters"
+			hint = "write +; only sinks support named levels"
 		}
 		if what != "" {
 			all = append(all, at.With(who+" "+what, hint))

@@ -49,25 +49,25 @@ func (a *API) operations() []api.Operation {
 				"The header "+incompleteHeader+" says if some are missing.", a.exportMessages),
 		api.Op("replay-messages", http.MethodPost, "/messages/replay", api.Operate,
 			"Republish messages from the history under a topic prefix. "+
-				"At most 100,000 are sent, 1,000 a second, and none is retained.", a.replay).With(api.Slow),
+				"Sends at most 100,000, at 1,000 per second, without the retain flag.", a.replay).With(api.Slow),
 		api.Op("message-topics", get, "/messages/topics", api.Read, "List topics in the message history for a period.", a.recordedTopics),
 		api.Op("message-numbers", get, "/messages/numbers", api.Read,
 			"Show a topic's numeric values from the message history, as chart data. "+
-				"Of more than 20,000 messages, a sample is read.", a.recordedNumbers),
+				"Above 20,000 messages, a sample is used.", a.recordedNumbers),
 	}
 }
 
 // Recorded is a message of the history.
 type Recorded struct {
-	At         time.Time                   `json:"at" doc:"When the broker accepted it."`
+	At         time.Time                   `json:"at" doc:"When the broker accepted the message."`
 	Topic      string                      `json:"topic"`
-	Client     string                      `json:"client_id,omitempty" doc:"The client that published it, if any."`
+	Client     string                      `json:"client_id,omitempty" doc:"Publishing client, if any."`
 	QoS        int                         `json:"qos"`
 	Retain     bool                        `json:"retain" wide:"1"`
-	Size       int                         `json:"size" unit:"bytes" doc:"Bytes of the payload."`
+	Size       int                         `json:"size" unit:"bytes" doc:"Payload size in bytes."`
 	Payload    *string                     `json:"payload,omitempty" doc:"The payload, if it is UTF-8."`
 	Base64     string                      `json:"payload_base64,omitempty" wide:"1" doc:"The payload in base64, if it is not UTF-8."`
-	Properties []diagnosis.MessageProperty `json:"properties,omitempty" show:"json" doc:"Its MQTT 5 properties, except the expiry."`
+	Properties []diagnosis.MessageProperty `json:"properties,omitempty" show:"json" doc:"MQTT 5 properties, except the expiry."`
 }
 
 func recordedOf(r *recorder.Record) Recorded { return recordedUpTo(r, len(r.Payload)) }
@@ -87,21 +87,21 @@ type selection struct {
 	Filter string        `query:"filter" use:"argreq" doc:"Topic name or topic filter."`
 	Since  time.Duration `query:"since" def:"24h" doc:"Start of the period, counted back from its end."`
 	From   string        `query:"from" doc:"Start of the period, instead of since: a time such as 2026-12-20T08:00:00Z, or a date (midnight UTC)."`
-	To     string        `query:"to" doc:"End of the period, written like from. Empty: now, and any messages that are dated later."`
+	To     string        `query:"to" doc:"End of the period, in the same format as from. Empty: now, plus any messages dated later."`
 }
 
 var errNoHistory = api.Problem{
-	Status: http.StatusConflict, Detail: "this broker keeps no history of messages",
-	Hint: `name topics in its configuration and reload it, for example: history: {topics: ["#"]}`,
+	Status: http.StatusConflict, Detail: "this broker keeps no message history",
+	Hint: `add topics to its configuration and reload, for example: history: {topics: ["#"]}`,
 }
 
 // open returns the history, and the query for it.
 func (in *selection) open(a *API) (h *recorder.Store, q recorder.Query, _ error) {
 	if in.Since <= 0 {
-		return nil, q, api.BadRequest("since: it must be longer than 0", "for example: 24h")
+		return nil, q, api.BadRequest("since: must be greater than 0", "for example: 24h")
 	}
 	if slices.Contains(strings.Split(in.Filter, "/"), " ") {
-		return nil, q, api.BadRequest("filter: a level is only a space", "in a URL, + stands for a space: write %2B for the wildcard")
+		return nil, q, api.BadRequest("filter: a level contains only a space", "in a URL, + stands for a space: write %2B for the wildcard")
 	}
 	if a.Messages != nil {
 		h = a.Messages()
@@ -141,8 +141,8 @@ type recordedCursor struct {
 // RecordedList is a list of messages of the history.
 type RecordedList struct {
 	api.Page[Recorded]
-	Incomplete string        `json:"incomplete,omitempty" doc:"Why messages of the period may be missing, here and in an export."`
-	Gaps       []RecordedGap `json:"gaps,omitempty" doc:"The gaps that touch the period."`
+	Incomplete string        `json:"incomplete,omitempty" doc:"Why messages from the period may be missing, here and in an export."`
+	Gaps       []RecordedGap `json:"gaps,omitempty" doc:"Gaps that overlap the period."`
 }
 
 // Note returns a remark about the list, or "".
@@ -187,7 +187,7 @@ func (a *API) listMessages(ctx context.Context, _ *api.Server, in *messagesIn) (
 
 type exportMessagesIn struct {
 	selection
-	Format string `query:"format" def:"csv" enum:"csv,jsonl" doc:"A table, or one object per line with the properties, too."`
+	Format string `query:"format" def:"csv" enum:"csv,jsonl" doc:"A table, or one object per line, including the properties."`
 }
 
 func (a *API) exportMessages(ctx context.Context, s *api.Server, in *exportMessagesIn) (api.Stream, error) {
@@ -235,7 +235,7 @@ func (a *API) exportMessages(ctx context.Context, s *api.Server, in *exportMessa
 
 type replayIn struct {
 	selection
-	Prefix string `query:"prefix" use:"argreq" doc:"Levels that precede each topic, such as replay."`
+	Prefix string `query:"prefix" use:"argreq" doc:"Topic levels to prepend, such as replay."`
 	DryRun bool   `query:"dry_run" doc:"Only count what would be replayed."`
 }
 
@@ -244,7 +244,7 @@ type Replayed struct {
 	Count      int    `json:"count"`
 	Filter     string `json:"filter" doc:"The topic filter that matches the new messages."`
 	DryRun     bool   `json:"dry_run" doc:"Nothing was published."`
-	Incomplete string `json:"incomplete,omitempty" doc:"Why messages of the period may be missing."`
+	Incomplete string `json:"incomplete,omitempty" doc:"Why messages from the period may be missing."`
 }
 
 const maxReplay = 100_000
@@ -253,7 +253,7 @@ func (a *API) replay(ctx context.Context, s *api.Server, in *replayIn) (Replayed
 	prefix := strings.TrimSuffix(in.Prefix, "/") + "/"
 	done := Replayed{Filter: prefix + in.Filter, DryRun: in.DryRun}
 	if topic.CheckName(prefix) != nil || prefix[0] == '$' {
-		return done, api.BadRequest(fmt.Sprintf("prefix: %.100q cannot begin a topic", in.Prefix),
+		return done, api.BadRequest(fmt.Sprintf("prefix: %.100q is not a valid topic prefix", in.Prefix),
 			"write levels without +, # and $, such as replay")
 	}
 	h, q, err := in.open(a)
@@ -271,7 +271,7 @@ func (a *API) replay(ctx context.Context, s *api.Server, in *replayIn) (Replayed
 		return done, err
 	}
 	if done.Count, err = h.Replay(ctx, s.Broker(), q, prefix); err != nil {
-		err = fmt.Errorf("the replay has stopped after %s: %w", phrase.Count(done.Count, "message"), err)
+		err = fmt.Errorf("the replay stopped after %s: %w", phrase.Count(done.Count, "message"), err)
 	}
 	return done, err
 }
@@ -283,7 +283,7 @@ type RecordedTopic struct {
 
 type recordedTopicsIn struct {
 	selection
-	Search string `query:"search" doc:"Only topics that contain all these words, in upper or lower case."`
+	Search string `query:"search" doc:"Only topics that contain all these words, ignoring case."`
 	api.Paging
 }
 

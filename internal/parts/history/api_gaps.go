@@ -15,7 +15,7 @@ import (
 type RecordedGap struct {
 	From    time.Time `json:"from"`
 	To      time.Time `json:"to"`
-	Count   uint64    `json:"count" doc:"The number of missing messages, of all topics."`
+	Count   uint64    `json:"count" doc:"Number of missing messages, across all topics."`
 	AtLeast bool      `json:"at_least,omitempty" doc:"More may be missing."`
 	Reason  string    `json:"reason" doc:"Such as disk full, queue full, missing file or damaged file."`
 }

@@ -18,8 +18,8 @@ type RecordedNumbers struct {
 	Count      int                    `json:"count" doc:"The number of messages in the period."`
 	Fields     []diagnosis.TopicField `json:"fields"`
 	Last       *Recorded              `json:"last,omitempty" show:"json" doc:"The last message of the period, with at most 64 KiB of its payload. For Sparkplug B, payload has the metrics as a JSON object, and payload_base64 has the bytes."`
-	Incomplete string                 `json:"incomplete,omitempty" doc:"Why messages of the period may be missing."`
-	Gaps       []RecordedGap          `json:"gaps,omitempty" doc:"The gaps that touch the period."`
+	Incomplete string                 `json:"incomplete,omitempty" doc:"Why messages from the period may be missing."`
+	Gaps       []RecordedGap          `json:"gaps,omitempty" doc:"Gaps that overlap the period."`
 }
 
 // These constants limit the messages that a chart uses. Every message is used until the count reaches exactNumbers.

@@ -16,8 +16,8 @@ import (
 // messagesCommand adds flags to `ctl message list` for exporting or replaying the selected messages instead of listing
 // them.
 func messagesCommand(c *cobra.Command, list api.Operation, params map[string]any) part.Around {
-	cli.ParamFlag(c, api.Param{Name: "format", Doc: "export all messages of the period", Values: []string{"csv", "jsonl"}}, params)
-	cli.ParamFlag(c, api.Param{Name: "replay", Doc: "publish all messages of the period again below this prefix"}, params)
+	cli.ParamFlag(c, api.Param{Name: "format", Doc: "export all messages in the period", Values: []string{"csv", "jsonl"}}, params)
+	cli.ParamFlag(c, api.Param{Name: "replay", Doc: "republish all messages in the period under this prefix"}, params)
 	c.Flags().Bool("dry-run", false, "with --replay: only count the messages")
 	for _, name := range []string{"format", "replay", "dry-run"} { // the help shows the verbs export and replay instead
 		c.Flags().Lookup(name).Hidden = true

@@ -39,16 +39,16 @@ var first string
 
 // Settings say which messages are kept, and for how long.
 type Settings struct {
-	// Topic filters of the messages that are kept in the data directory, see docs/tasks/history.md. In the file, put
-	// `#` in quotes. Empty: there is no history.
+	// Topic filters for messages to record in the data directory; see docs/tasks/history.md. In YAML, put `#` in
+	// quotes. Empty: the history is disabled.
 	Topics []string `key:"topics" check:"filter"`
-	// Topic filters of messages that are left out.
+	// Topic filters for messages to exclude.
 	Except []string `key:"except" check:"filter"`
 	// How long messages are kept (retention), such as `365d`.
 	Keep time.Duration `key:"keep" default:"720h" range:"1s..876000h"`
-	// Size of the files from which the oldest ones are deleted. They never take more than a quarter of the disk.
+	// Total file size at which the oldest files are deleted. The history never uses more than a quarter of the disk.
 	MaxSize int64 `key:"max_size,bytes" default:"1GiB" range:"64KiB..1048576GiB"`
-	// Limit for the messages that wait to be written. 0: that of all forwards, see docs/tasks/forwards.md.
+	// Size limit for messages waiting to be written. 0: the default for all forwards; see docs/tasks/forwards.md.
 	MaxQueued int64 `key:"max_queued,bytes" range:"0..1048576GiB"`
 }
 
@@ -58,7 +58,7 @@ func checkFilter(v string) (what, hint string) {
 	case err != nil || f.Share != "":
 		return fault.Quote(v) + " is not a topic filter", `write one such as "home/+/temperature" or "home/#"`
 	case (strings.HasPrefix(v, "$SYS") && !strings.HasPrefix(v, store.PresencePrefix)) || strings.HasPrefix(v, "$forward"):
-		return fault.Quote(v) + " has the broker's own topics", "`myelin ctl broker chart` shows the figures of the broker over time"
+		return fault.Quote(v) + " covers the broker's own topics", "`myelin ctl broker chart` shows broker statistics over time"
 	}
 	return "", ""
 }
@@ -69,7 +69,7 @@ func finish(c *config.Config, places map[string]fault.Fault) fault.Faults {
 		return nil
 	}
 	return fault.Faults{places["history.topics"].With("history.topics: the history needs a data directory",
-		"set durability to fsync or async, or remove the section history")}
+		"set durability to fsync or async, or remove the history section")}
 }
 
 func check(c config.Config, _ []string, _ *slog.Logger) error {

@@ -32,6 +32,6 @@ func keptSecrets(h Settings, file fault.Fault) fault.Faults {
 	}
 	missing := slices.DeleteFunc(slices.Clone(secretFilters), func(f string) bool { return slices.Contains(h.Except, f) })
 	return fault.Faults{file.With(
-		"the history keeps "+secretTopics[kept]+", which can show keys and passwords of zigbee2mqtt to the role read",
+		"the history keeps "+secretTopics[kept]+", which can expose Zigbee2MQTT keys and passwords to the read role",
 		"add "+strings.Join(missing, ", ")+" to history.except; docs/reference/upgrade.md says how to remove what is stored")}
 }

@@ -34,11 +34,11 @@ type History struct {
 	BytesReceived HistoryLine `json:"bytes_received" doc:"Bytes received per second."`
 	BytesSent     HistoryLine `json:"bytes_sent" doc:"Bytes sent per second."`
 	Dropped       HistoryLine `json:"dropped" doc:"Dropped messages."`
-	Waiting       HistoryLine `json:"waiting" doc:"Messages in queues, the most in a step."`
+	Waiting       HistoryLine `json:"waiting" doc:"Queued messages (maximum per step)."`
 	Retained      HistoryLine `json:"retained" doc:"Retained messages."`
 	Refused       HistoryLine `json:"refused" doc:"Refused connections."`
-	Delivery      HistoryLine `json:"delivery_ms" doc:"95th percentile of the time until a message was sent on, the highest in a step."`
-	Storage       HistoryLine `json:"storage_ms" doc:"95th percentile of the time that the disk needed for a group of messages, the highest in a step."`
+	Delivery      HistoryLine `json:"delivery_ms" doc:"95th percentile of the time to send a message on (maximum per step)."`
+	Storage       HistoryLine `json:"storage_ms" doc:"95th percentile of the disk time for a batch of messages (maximum per step)."`
 	Memory        HistoryLine `json:"memory" doc:"Memory in use, in bytes."`
 	// DroppedBy has the reasons.
 	DroppedBy map[string]uint64 `json:"dropped_by,omitempty" wide:"1" doc:"Dropped messages by reason, since the broker started."`
@@ -46,20 +46,20 @@ type History struct {
 
 // HistoryLine is one figure over time. -1 stands for a value that was not measured.
 type HistoryLine struct {
-	Now  float64   `json:"now" doc:"In the last 10 seconds. -1, here and in past: not measured."`
+	Now  float64   `json:"now" doc:"Values for the last 10 seconds. Here and in past, -1 means not measured."`
 	Past []float64 `json:"past" doc:"One value for each step."`
 }
 
 type historyIn struct {
 	Back time.Duration `query:"back" def:"1h" doc:"Length of the period, which ends now. At most 31 days."`
-	Step time.Duration `query:"step" def:"0s" doc:"Length of a step in whole minutes. 0: so that there are 60 to 200 steps."`
+	Step time.Duration `query:"step" def:"0s" doc:"Length of a step in whole minutes. 0: chosen to give 60 to 200 steps."`
 }
 
 const maxHistory = 5000 // steps
 
 func (a *API) history(_ context.Context, s *api.Server, in *historyIn) (History, error) {
 	if a.Keeper == nil {
-		return History{}, api.NotFound("this program keeps no figures of the broker", "")
+		return History{}, api.NotFound("this process keeps no broker statistics", "")
 	}
 	if in.Back < time.Minute || in.Back > trends.Kept {
 		return History{}, api.BadRequest("back: must be from 1m to 31d", "")

@@ -36,7 +36,7 @@ func (h History) Text() string {
 	fmt.Fprintln(w, now)
 	_ = w.Flush() // a Builder takes everything
 	for _, reason := range slices.Sorted(maps.Keys(h.DroppedBy)) {
-		fmt.Fprintf(&text, "dropped since the start, %s: %d\n", reason, h.DroppedBy[reason])
+		fmt.Fprintf(&text, "dropped since startup, %s: %d\n", reason, h.DroppedBy[reason])
 	}
 	return text.String()
 }

@@ -22,16 +22,16 @@ type Access struct {
 // AccessRules are the access rules in effect.
 type AccessRules struct {
 	Page[AccessRule]
-	File           string        `json:"file,omitempty" doc:"File of the rules. Absent: there is none, and without stored roles all clients may publish and subscribe to all topics."`
-	Stored         bool          `json:"stored,omitempty" doc:"The rules of stored roles follow, and whatever no rule allows is denied."`
-	Subscribe      string        `json:"subscribe" doc:"refuse: subscriptions that no rule allows are refused. filter: they are granted, and the client gets only messages that it may read."`
+	File           string        `json:"file,omitempty" doc:"ACL file, if any. With no file and no stored roles, all clients may publish and subscribe to all topics."`
+	Stored         bool          `json:"stored,omitempty" doc:"The rules of stored roles apply next. Anything that no rule allows is denied."`
+	Subscribe      string        `json:"subscribe" doc:"refuse: subscriptions that no rule allows are refused. filter: they are granted, but the client receives only messages it may read."`
 	Authentication []AccessCheck `json:"authentication" doc:"The login methods of each listener."`
 }
 
 // AccessCheck is how the clients of a listener prove who they are.
 type AccessCheck struct {
 	Listener string   `json:"listener"`
-	Methods  []string `json:"methods" doc:"In the order in which they are tried. Empty: all clients may connect, with any user name."`
+	Methods  []string `json:"methods" doc:"In the order they are tried. Empty: any client may connect with any user name."`
 }
 
 // AccessRule describes one access rule. Rules are checked in order, and the first match decides.
@@ -40,13 +40,13 @@ type AccessRule struct {
 	Place     string   `json:"place" doc:"File and line."`
 	Effect    string   `json:"effect" doc:"allow or deny."`
 	Action    string   `json:"action" doc:"publish, subscribe or both."`
-	Topics    []string `json:"topics" doc:"Topic filters. %c is the client identifier, %u the user name."`
+	Topics    []string `json:"topics" doc:"Topic filters. %c is the client ID, %u the user name."`
 	Users     []string `json:"users,omitempty" doc:"Without users, roles and anonymous, the rule applies to all clients."`
 	Roles     []string `json:"roles,omitempty"`
-	Anonymous bool     `json:"anonymous,omitempty" doc:"It applies to clients without a user name."`
-	QoS       int      `json:"qos" wide:"1" doc:"The highest quality of service that it allows."`
-	Retain    bool     `json:"retain" wide:"1" doc:"It allows retained messages."`
-	When      string   `json:"when,omitempty" doc:"Its condition."`
+	Anonymous bool     `json:"anonymous,omitempty" doc:"The rule applies to clients without a user name."`
+	QoS       int      `json:"qos" wide:"1" doc:"Highest QoS allowed."`
+	Retain    bool     `json:"retain" wide:"1" doc:"The rule allows retained messages."`
+	When      string   `json:"when,omitempty" doc:"The rule's condition."`
 }
 
 // AccessUser is a user from the store, the password file or the access rules.
@@ -55,13 +55,13 @@ type AccessUser struct {
 	Roles    []string `json:"roles,omitempty"`
 	Password bool     `json:"password" doc:"The user has a password."`
 
-	Stored     bool              `json:"stored,omitempty" doc:"The user is in the store, and can be changed here. Only such a user has the fields below."`
+	Stored     bool              `json:"stored,omitempty" doc:"The user is stored and can be changed here. Only stored users have the fields below."`
 	Disabled   bool              `json:"disabled,omitempty"`
 	Kind       string            `json:"kind,omitempty"`
-	Plain      bool              `json:"plain,omitempty" wide:"1" doc:"It connects without TLS."`
-	ClientID   string            `json:"client_id,omitempty" wide:"1" doc:"The only client identifier that it may use."`
+	Plain      bool              `json:"plain,omitempty" wide:"1" doc:"The user connects without TLS."`
+	ClientID   string            `json:"client_id,omitempty" wide:"1" doc:"The only client ID the user may use."`
 	Attributes map[string]string `json:"attributes,omitempty"`
-	Methods    []string          `json:"methods,omitempty" wide:"1" doc:"Other methods of authentication that may vouch for it."`
+	Methods    []string          `json:"methods,omitempty" wide:"1" doc:"Other authentication methods that may authenticate the user."`
 	Version    uint64            `json:"version,omitempty" wide:"1"`
 }
 
@@ -82,13 +82,13 @@ type AccessQuestion struct {
 // Explanation is the answer to an AccessQuestion, with the rules that were checked.
 type Explanation struct {
 	Allowed bool           `json:"allowed"`
-	QoS     int            `json:"qos" doc:"The quality of service that is granted."`
+	QoS     int            `json:"qos" doc:"Granted QoS."`
 	Rule    string         `json:"rule" doc:"The rule that decides. \"no rule\" denies, and \"no rules\" allows everything."`
-	Before  []RuleMismatch `json:"before" doc:"The rules before it, and why each does not match."`
+	Before  []RuleMismatch `json:"before" doc:"The preceding rules, and why each does not match."`
 	User    string         `json:"user,omitempty" doc:"The user name that was used."`
 	Address string         `json:"address,omitempty"`
 
-	ServiceDecides bool `json:"service_decides,omitempty" doc:"A service decides, and was not asked. Then allowed is false."`
+	ServiceDecides bool `json:"service_decides,omitempty" doc:"The decision is up to a service, which was not queried. In that case allowed is false."`
 }
 
 // RuleMismatch is why a rule does not match.
@@ -97,7 +97,7 @@ type RuleMismatch struct {
 	Why  string `json:"why"`
 }
 
-var errNoAccess = NotFound("this program has no access rules", "")
+var errNoAccess = NotFound("this process has no ACL", "")
 
 func rules(_ context.Context, s *Server, _ *None) (AccessRules, error) {
 	if s.o.Access == nil {
@@ -107,7 +107,7 @@ func rules(_ context.Context, s *Server, _ *None) (AccessRules, error) {
 }
 
 type usersIn struct {
-	Match string `query:"match" doc:"Only those with this text in their name or a role."`
+	Match string `query:"match" doc:"Only users with this text in their name or a role."`
 	Name  string `query:"name" doc:"Only the user with exactly this name."`
 	Paging
 }
@@ -155,12 +155,12 @@ func users(_ context.Context, s *Server, in *usersIn) (page Page[AccessUser], er
 type explainIn struct {
 	Action   string `query:"action" use:"argreq" enum:"publish,subscribe" doc:"What the client wants to do."`
 	Topic    string `query:"topic" use:"argreq" doc:"Topic name, or for subscribe a topic filter."`
-	Client   string `query:"client" doc:"Client identifier. If the client is connected, its own rules count, and its user, address and listener unless others are given."`
-	User     string `query:"user" doc:"User name. Empty: that of the client, or none."`
+	Client   string `query:"client" doc:"Client ID. If the client is connected, its own rules apply, and its user, address and listener are the defaults."`
+	User     string `query:"user" doc:"User name. Empty: the client's user name, if any."`
 	Address  string `query:"address" doc:"Address of the client, for conditions."`
 	Listener string `query:"listener" doc:"URL of the listener, for conditions. tls:// and wss:// are encrypted."`
 	QoS      int    `query:"qos" doc:"Quality of service: 0, 1 or 2."`
-	Retain   bool   `query:"retain" doc:"A retained message."`
+	Retain   bool   `query:"retain" doc:"Check for a retained message."`
 }
 
 func explain(_ context.Context, s *Server, in *explainIn) (Explanation, error) {

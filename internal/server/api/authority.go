@@ -4,8 +4,8 @@ import "context"
 
 // Authority is the broker's own certificate authority.
 type Authority struct {
-	CA          string `json:"ca" doc:"Its certificate, as PEM."`
-	Fingerprint string `json:"server_fingerprint,omitempty" doc:"SHA-256 of the certificate that it has issued to the broker, as browsers show it."`
+	CA          string `json:"ca" doc:"CA certificate, as PEM."`
+	Fingerprint string `json:"server_fingerprint,omitempty" doc:"SHA-256 fingerprint of the broker's certificate from this CA, as browsers show it."`
 }
 
 // Text returns the certificate alone, so that it can go into a file.
@@ -16,8 +16,8 @@ func authority(_ context.Context, s *Server, _ *None) (a Authority, err error) {
 		a.CA = s.o.Authority()
 	}
 	if a.CA == "" {
-		return a, NotFound("the broker has no authority of its own",
-			"devices trust the authority that has signed `tls.cert`; `tls.authority: true` gives the broker its own")
+		return a, NotFound("the broker has no built-in CA",
+			"devices trust the CA that signed `tls.cert`; `tls.authority: true` enables the built-in CA")
 	}
 	if s.o.Fingerprint != nil {
 		a.Fingerprint = s.o.Fingerprint()

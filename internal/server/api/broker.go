@@ -48,7 +48,7 @@ func purge(ctx context.Context, s *Server, in *purgeIn) (Removed, error) {
 
 type endSessionIn struct {
 	clientIn
-	Disconnect bool `query:"disconnect" doc:"Disconnect the client first. Without it, the session of a connected client stays."`
+	Disconnect bool `query:"disconnect" doc:"Disconnect the client first. Otherwise a connected client's session is kept."`
 }
 
 func endSession(ctx context.Context, s *Server, in *endSessionIn) (Done, error) {
@@ -74,24 +74,24 @@ type Listener struct {
 	URL         string `json:"url"`
 	Connections int64  `json:"connections"`
 
-	CertificateEnd   time.Time `json:"certificate_end,omitzero" wide:"1" doc:"When the first of its certificates expires. Absent: it has none."`
-	CertificateFault bool      `json:"certificate_fault,omitempty" wide:"1" doc:"The certificate files have an error, so it uses their previous content."`
+	CertificateEnd   time.Time `json:"certificate_end,omitzero" wide:"1" doc:"Earliest expiry of the listener's certificates, if it has any."`
+	CertificateFault bool      `json:"certificate_fault,omitempty" wide:"1" doc:"Error in the certificate files. Their previous content stays in use."`
 }
 
 // Reach is the address that devices connect to.
 type Reach struct {
-	Hosts     []string `json:"hosts" doc:"IP addresses and names of the broker. Those that its certificate is valid for come first."`
-	TLSPort   int      `json:"tls_port,omitempty" doc:"The port with TLS. Absent: there is none."`
-	PlainPort int      `json:"plain_port,omitempty" doc:"The port without TLS. Absent: there is none."`
-	Authority bool     `json:"authority" doc:"Devices need the certificate that authority prints."`
-	Problem   string   `json:"problem,omitempty" doc:"Why devices may not find the broker, such as a changed address. Absent: nothing is wrong."`
-	Hint      string   `json:"hint,omitempty" doc:"What to do about the problem."`
+	Hosts     []string `json:"hosts" doc:"The broker's IP addresses and host names. Those covered by its certificate come first."`
+	TLSPort   int      `json:"tls_port,omitempty" doc:"TLS port, if any."`
+	PlainPort int      `json:"plain_port,omitempty" doc:"Unencrypted port, if any."`
+	Authority bool     `json:"authority" doc:"Devices need the CA certificate printed by the authority operation."`
+	Problem   string   `json:"problem,omitempty" doc:"Why devices may not find the broker, such as a changed address. Omitted if all is well."`
+	Hint      string   `json:"hint,omitempty" doc:"Suggested fix."`
 }
 
 // Listeners are the listeners for MQTT clients.
 type Listeners struct {
 	Page[Listener]
-	Reach *Reach `json:"reach,omitempty" doc:"Where devices connect. Absent: there is no listener for TCP or TLS."`
+	Reach *Reach `json:"reach,omitempty" doc:"Where devices connect. Omitted if there is no TCP or TLS listener."`
 }
 
 func listeners(_ context.Context, s *Server, _ *None) (all Listeners, err error) {
@@ -115,7 +115,7 @@ func listeners(_ context.Context, s *Server, _ *None) (all Listeners, err error)
 // Limit is a limit for all clients together.
 type Limit struct {
 	Name  string `json:"name" doc:"Name of the setting."`
-	Limit int64  `json:"limit" doc:"0: none."`
+	Limit int64  `json:"limit" doc:"0: unlimited."`
 	Used  int64  `json:"used"`
 }
 
@@ -150,7 +150,7 @@ func memory(ctx context.Context, s *Server, _ *None) (Page[Memory], error) {
 		x := Memory{
 			What:  "client " + i.ClientID,
 			Bytes: int64(i.Outbound) + i.Bytes,
-			Note:  "its messages and unsent output, including messages on the disk",
+			Note:  "its messages and unsent output, including messages on disk",
 		}
 		if x.Bytes > 0 {
 			top.Add(x)
@@ -158,28 +158,28 @@ func memory(ctx context.Context, s *Server, _ *None) (Page[Memory], error) {
 		return ctx.Err() == nil
 	})
 	return Page[Memory]{Items: append([]Memory{
-		{"process", int64(samples[0].Value.Uint64()), "memory that the system has given to the program"},
-		{"heap", int64(samples[1].Value.Uint64()), "objects, including unused ones that are not freed yet"},
+		{"process", int64(samples[0].Value.Uint64()), "memory obtained from the operating system"},
+		{"heap", int64(samples[1].Value.Uint64()), "objects, including unused ones not yet freed"},
 		{"stacks", int64(samples[2].Value.Uint64()), ""},
 		{"retained messages", st.RetainedBytes, "topics and payloads"},
-		{"queues", st.QueuedBytes, "of durable sessions; on the disk, unless everything is in memory"},
-		{"slow clients", slow, "messages for connected clients without a durable session"},
-		{"output", outbound, "bytes that are not written to clients' sockets yet"},
+		{"queues", st.QueuedBytes, "of persistent sessions; on disk, unless everything is in memory"},
+		{"slow clients", slow, "messages for connected clients without a persistent session"},
+		{"output", outbound, "bytes not yet written to client sockets"},
 	}, top.Sorted()...)}, ctx.Err()
 }
 
 // Stats holds the broker's counters and state. Myelin's internal clients are included only in the counts of bytes and
 // of lost messages.
 type Stats struct {
-	Uptime              int64             `json:"uptime" unit:"seconds" doc:"Seconds."`
+	Uptime              int64             `json:"uptime" unit:"seconds" doc:"In seconds."`
 	Connected           int64             `json:"connected"`
 	ConnectedMax        int64             `json:"connected_max"`
 	Connects            uint64            `json:"connects" doc:"Successful connections."`
 	Refused             uint64            `json:"refused" doc:"Refused connections."`
 	Connecting          int64             `json:"connecting" doc:"Connections without a CONNACK."`
 	Load                string            `json:"load" doc:"ok; crowded: new clients wait; busy: new clients are refused; shedding: QoS 0 messages are dropped, too."`
-	LoadReason          string            `json:"load_reason,omitempty" doc:"What is scarce."`
-	Takeovers           uint64            `json:"takeovers" doc:"Connections that were replaced by another one with the same client identifier."`
+	LoadReason          string            `json:"load_reason,omitempty" doc:"Which resource is running low."`
+	Takeovers           uint64            `json:"takeovers" doc:"Connections replaced by another with the same client ID."`
 	Sessions            int               `json:"sessions"`
 	Subscriptions       int               `json:"subscriptions"`
 	Retained            int               `json:"retained"`
@@ -196,7 +196,7 @@ type Stats struct {
 	SessionsExpired     uint64            `json:"sessions_expired"`
 	Store               string            `json:"store" doc:"ok, full or failed."`
 	DiskFree            int64             `json:"disk_free" unit:"bytes" doc:"Free bytes. -1: unknown."`
-	Dropped             map[string]uint64 `json:"dropped" doc:"Messages that were lost, by reason."`
+	Dropped             map[string]uint64 `json:"dropped" doc:"Lost messages by reason."`
 }
 
 func stats(_ context.Context, s *Server, _ *None) (Stats, error) {
@@ -235,8 +235,8 @@ func stats(_ context.Context, s *Server, _ *None) (Stats, error) {
 type Setting struct {
 	Key     string `json:"key"`
 	Value   string `json:"value" doc:"Secrets are hidden."`
-	Default string `json:"default,omitempty" wide:"1" doc:"Its value if nothing sets it. Absent: that is empty."`
-	Initial string `json:"initial,omitempty" show:"json" doc:"Its value in the file that myelin init writes. Absent: that is the default."`
+	Default string `json:"default,omitempty" wide:"1" doc:"Default value. Omitted if empty."`
+	Initial string `json:"initial,omitempty" show:"json" doc:"Value in the file written by myelin init. Omitted if it is the default."`
 }
 
 // JoinSettings returns settings as one line of text.
@@ -251,24 +251,24 @@ func JoinSettings(all []Setting) string {
 // Reload is the state of the configuration file.
 type Reload struct {
 	Since  time.Time `json:"configuration_since" doc:"When the current configuration took effect."`
-	Failed time.Time `json:"reload_failed,omitzero" doc:"When a reload failed after that. Absent: none has failed."`
-	Faults []string  `json:"reload_faults,omitempty" doc:"Errors of that reload."`
+	Failed time.Time `json:"reload_failed,omitzero" doc:"When a later reload failed, if one did."`
+	Faults []string  `json:"reload_faults,omitempty" doc:"Errors from that reload."`
 
-	File         string   `json:"configuration_file,omitempty" show:"json" doc:"Absent: the broker has started without one."`
-	NeedsRestart []string `json:"needs_restart,omitempty" show:"json" doc:"The settings whose new values take effect at the next start."`
+	File         string   `json:"configuration_file,omitempty" show:"json" doc:"Omitted if the broker was started without a file."`
+	NeedsRestart []string `json:"needs_restart,omitempty" show:"json" doc:"Settings whose new values require a restart."`
 }
 
 // Settings are the settings in effect.
 type Settings struct {
 	Page[Setting]
 	Reload
-	Overruled []Setting `json:"overruled,omitempty" doc:"Values of this node that are not in effect, because its cluster has others."`
+	Overruled []Setting `json:"overruled,omitempty" doc:"This node's values that are overridden by the cluster's."`
 }
 
 // Note returns a remark about the list, or "".
 func (s Settings) Note() string {
 	if len(s.Faults) == 0 && len(s.Overruled) > 0 {
-		return "the list has the cluster's values; these of this node take effect when all nodes have them: " + JoinSettings(s.Overruled)
+		return "the list shows the cluster's values; these local values take effect once all nodes have them: " + JoinSettings(s.Overruled)
 	} else if len(s.Faults) == 0 {
 		return ""
 	}
@@ -305,7 +305,7 @@ type State struct {
 	DiskFree      int64     `json:"disk_free" unit:"bytes" doc:"Free bytes on the disk. -1: unknown."`
 	Sessions      int       `json:"sessions"`
 	Connected     int64     `json:"connected"`
-	Queued        int       `json:"queued" doc:"Messages in the queues of sessions."`
+	Queued        int       `json:"queued" doc:"Messages in session queues."`
 	QueuedBytes   int64     `json:"queued_bytes" unit:"bytes"`
 	Retained      int       `json:"retained"`
 	RetainedBytes int64     `json:"retained_bytes" unit:"bytes"`
@@ -334,13 +334,13 @@ func state(_ context.Context, s *Server, _ *None) (State, error) {
 
 type queuesIn struct {
 	Limit int    `query:"limit" def:"20" doc:"Maximum number of sessions, up to 10000. 0: only the totals."`
-	Sort  string `query:"sort" def:"bytes" enum:"bytes,messages" doc:"Order."`
+	Sort  string `query:"sort" def:"bytes" enum:"bytes,messages" doc:"Sort order."`
 }
 
 // Queues are the sizes of the sessions' queues.
 type Queues struct {
 	Holders  int      `json:"holders" doc:"Sessions with messages."`
-	Messages int      `json:"messages" doc:"Messages in all queues. One in several queues counts several times."`
+	Messages int      `json:"messages" doc:"Messages in all queues, counted once per queue."`
 	Bytes    int64    `json:"bytes" unit:"bytes" doc:"Size of their topics and payloads."`
 	Top      []Holder `json:"top" doc:"Sessions with the largest queues, largest first."`
 }
@@ -370,7 +370,7 @@ func queues(_ context.Context, s *Server, in *queuesIn) (Queues, error) {
 }
 
 type backupIn struct {
-	Dir string `json:"dir" use:"argreq" doc:"Path on the broker's machine, which must be absolute in a request and with --url. The directory must not exist, or be empty."`
+	Dir string `json:"dir" use:"argreq" doc:"Path on the broker's machine; must be absolute in API requests and with --url. The directory must be empty or not exist."`
 }
 
 // Backup describes a finished backup.

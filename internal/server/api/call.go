@@ -49,7 +49,7 @@ func (c *Caller) Call(ctx context.Context, o Operation, values map[string]any, i
 	}
 	defer body.Close() //nolint:errcheck // it was only read
 	if err := json.NewDecoder(io.LimitReader(body, maxAnswer)).Decode(into); err != nil {
-		return fmt.Errorf("read the broker's answer: %w", err)
+		return fmt.Errorf("read the broker's response: %w", err)
 	}
 	_, _ = io.Copy(io.Discard, io.LimitReader(body, maxAnswer)) // the operation ends with the body, see Confirmer
 	return nil
@@ -64,10 +64,10 @@ func (c *Caller) Copy(ctx context.Context, o Operation, values map[string]any, t
 	defer body.Close() //nolint:errcheck // it was only read
 	_, err = io.Copy(to, body)
 	if errors.Is(err, io.ErrUnexpectedEOF) {
-		return fmt.Errorf("the answer is incomplete; the log of the broker says why: %w", err)
+		return fmt.Errorf("the response is incomplete; the broker's log says why: %w", err)
 	}
 	if err != nil {
-		return fmt.Errorf("copy the answer: %w", err)
+		return fmt.Errorf("copy the response: %w", err)
 	}
 	return nil
 }

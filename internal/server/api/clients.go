@@ -20,25 +20,25 @@ import (
 type Client struct {
 	ClientID      string    `json:"client_id"`
 	Connected     bool      `json:"connected"`
-	Since         time.Time `json:"since" doc:"When it connected, or, if it is offline, when it disconnected."`
+	Since         time.Time `json:"since" doc:"When the client connected or, if offline, disconnected."`
 	User          string    `json:"user,omitempty"`
 	Address       string    `json:"address,omitempty"`
-	Node          string    `json:"node,omitempty" wide:"1" doc:"In a cluster: the node that it is connected to. Only that one knows its traffic."`
+	Node          string    `json:"node,omitempty" wide:"1" doc:"Cluster node the client is connected to. Only that node knows its traffic."`
 	Listener      string    `json:"listener,omitempty" wide:"1"`
-	Version       string    `json:"version,omitempty" wide:"1" doc:"Of MQTT."`
-	Expiry        uint32    `json:"session_expiry" unit:"seconds" wide:"1" doc:"Seconds that the session is kept after the connection ends. 4294967295: forever."`
+	Version       string    `json:"version,omitempty" wide:"1" doc:"MQTT version."`
+	Expiry        uint32    `json:"session_expiry" unit:"seconds" wide:"1" doc:"Session expiry interval in seconds. 4294967295: never expires."`
 	Subscriptions int       `json:"subscriptions"`
-	Queued        int       `json:"queued" doc:"Messages in its queue."`
-	Inflight      int       `json:"inflight" doc:"Messages that it has not acknowledged yet."`
+	Queued        int       `json:"queued" doc:"Messages in the client's queue."`
+	Inflight      int       `json:"inflight" doc:"Messages the client has not acknowledged yet."`
 	Bytes         int64     `json:"bytes" unit:"bytes" doc:"Size of their topics and payloads."`
-	Outbound      int       `json:"outbound" unit:"bytes" wide:"1" doc:"Bytes that are not written to its socket yet."`
-	PublishIn     uint64    `json:"publish_in" wide:"1" doc:"Messages from it since it connected."`
-	PublishOut    uint64    `json:"publish_out" wide:"1" doc:"Messages to it since it connected."`
-	PayloadIn     uint64    `json:"payload_in" unit:"bytes" wide:"1" doc:"Payload bytes from it since it connected."`
-	PayloadOut    uint64    `json:"payload_out" unit:"bytes" wide:"1" doc:"Payload bytes to it since it connected."`
-	RateIn        *float64  `json:"rate_in,omitempty" wide:"1" doc:"Messages per second from it, over the last minute at most. Absent: not known yet."`
-	RateOut       *float64  `json:"rate_out,omitempty" wide:"1" doc:"Messages per second to it."`
-	Lost          []string  `json:"lost,omitempty" wide:"1" doc:"Reasons why messages to it were dropped since it connected."`
+	Outbound      int       `json:"outbound" unit:"bytes" wide:"1" doc:"Bytes not yet written to the client's socket."`
+	PublishIn     uint64    `json:"publish_in" wide:"1" doc:"Messages from the client since it connected."`
+	PublishOut    uint64    `json:"publish_out" wide:"1" doc:"Messages to the client since it connected."`
+	PayloadIn     uint64    `json:"payload_in" unit:"bytes" wide:"1" doc:"Payload bytes from the client since it connected."`
+	PayloadOut    uint64    `json:"payload_out" unit:"bytes" wide:"1" doc:"Payload bytes to the client since it connected."`
+	RateIn        *float64  `json:"rate_in,omitempty" wide:"1" doc:"Messages per second from the client, over up to a minute. Omitted until known."`
+	RateOut       *float64  `json:"rate_out,omitempty" wide:"1" doc:"Messages per second to the client."`
+	Lost          []string  `json:"lost,omitempty" wide:"1" doc:"Why messages to the client were dropped since it connected."`
 }
 
 func clientOf(i broker.SessionInfo, rates *rates) Client {
@@ -62,10 +62,10 @@ func clientOf(i broker.SessionInfo, rates *rates) Client {
 
 // sessionFilter selects sessions.
 type sessionFilter struct {
-	Match   string        `query:"match" doc:"Only those with this text in their client identifier, user name or address."`
-	User    string        `query:"user" doc:"Only those of the user with exactly this name."`
-	AwayFor time.Duration `query:"away_for" doc:"Only those that have been offline for this time, such as 30d."`
-	Holds   int64         `query:"holds" unit:"bytes" doc:"Only those with a queue size of at least this many bytes."`
+	Match   string        `query:"match" doc:"Only clients with this text in their client ID, user name or address."`
+	User    string        `query:"user" doc:"Only clients with exactly this user name."`
+	AwayFor time.Duration `query:"away_for" doc:"Only clients offline for at least this long, such as 30d."`
+	Holds   int64         `query:"holds" unit:"bytes" doc:"Only clients with at least this many bytes queued."`
 }
 
 func (c *sessionFilter) selects(i *broker.SessionInfo, now time.Time) bool {
@@ -87,7 +87,7 @@ func (c *sessionFilter) selects(i *broker.SessionInfo, now time.Time) bool {
 type clientsIn struct {
 	sessionFilter
 	State string `query:"state" def:"all" enum:"all,connected,away" doc:"Only clients that are online (connected) or offline (away)."`
-	Sort  string `query:"sort" def:"none" enum:"none,client_id,bytes,queued,inflight,outbound,subscriptions,publish_in,publish_out,payload_in,payload_out,rate_in,rate_out,newest,oldest" doc:"Order. Numbers are sorted from the highest. none is fast. Any other order reads all sessions, and is up to some seconds old if there are very many."`
+	Sort  string `query:"sort" def:"none" enum:"none,client_id,bytes,queued,inflight,outbound,subscriptions,publish_in,publish_out,payload_in,payload_out,rate_in,rate_out,newest,oldest" doc:"Sort order. Numbers sort highest first. none is fast; any other order reads all sessions and may be a few seconds out of date if there are very many."`
 	Paging
 }
 
@@ -125,22 +125,22 @@ func clients(ctx context.Context, s *Server, in *clientsIn) (page Page[Client], 
 }
 
 type clientIn struct {
-	ID string `json:"-" path:"client_id" doc:"The client identifier."`
+	ID string `json:"-" path:"client_id" doc:"Client ID."`
 }
 
 // ClientDetail is everything that is known about a client.
 type ClientDetail struct {
 	Client
-	Limits  []ClientLimit `json:"limits" doc:"Limits of its queue, and further limits and rates while it is connected."`
-	Trouble []Trouble     `json:"trouble" doc:"What is wrong with it or its device, the gravest first."`
-	Ends    []End         `json:"ends" doc:"Its last refused and broken connections, newest first."`
+	Limits  []ClientLimit `json:"limits" doc:"The client's queue limits and, while connected, its other limits and rates."`
+	Trouble []Trouble     `json:"trouble" doc:"Problems with the client or its device, most severe first."`
+	Ends    []End         `json:"ends" doc:"Recent refused and broken connections, newest first."`
 
-	Unacknowledged []Unacknowledged `json:"unacknowledged,omitempty" doc:"The oldest ten messages that it has not acknowledged."`
+	Unacknowledged []Unacknowledged `json:"unacknowledged,omitempty" doc:"The ten oldest unacknowledged messages."`
 }
 
 // Unacknowledged is a message that was sent to a client and is not acknowledged yet.
 type Unacknowledged struct {
-	Topic     string    `json:"unacknowledged_topic" doc:"Only the first 1000 bytes of a longer one."`
+	Topic     string    `json:"unacknowledged_topic" doc:"Truncated to 1000 bytes."`
 	Published time.Time `json:"published"`
 }
 
@@ -153,12 +153,12 @@ type ClientLimit struct {
 // End is a refused or broken connection.
 type End struct {
 	At       time.Time `json:"at"`
-	ClientID string    `json:"client_id" doc:"Only the first 1000 bytes of a longer one."`
+	ClientID string    `json:"client_id" doc:"Truncated to 1000 bytes."`
 	User     string    `json:"user,omitempty" wide:"1" doc:"The user name that the client sent."`
 	Address  string    `json:"address"`
 	Refused  bool      `json:"refused" doc:"The connection was refused."`
 	Code     int       `json:"code" doc:"The MQTT 5 reason code."`
-	Reason   string    `json:"reason" doc:"Name of the code."`
+	Reason   string    `json:"reason" doc:"Name of the reason code."`
 	Text     string    `json:"text"`
 	Diagnosis
 }
@@ -224,8 +224,8 @@ func client(ctx context.Context, s *Server, in *clientIn) (ClientDetail, error) 
 }
 
 type endsIn struct {
-	Client string `query:"client" doc:"Only those of this client."`
-	Limit  int    `query:"limit" def:"100" doc:"Maximum number. 0: all."`
+	Client string `query:"client" doc:"Only this client's connections."`
+	Limit  int    `query:"limit" def:"100" doc:"Maximum number of results. 0: all."`
 }
 
 func ends(ctx context.Context, s *Server, in *endsIn) (Page[End], error) {
@@ -244,7 +244,7 @@ type Done struct {
 
 func disconnect(_ context.Context, s *Server, in *disconnectIn) (Done, error) {
 	if !slices.Contains([]int{135, 137, 139, 151, 152, 156, 157}, in.Code) {
-		return Done{}, BadRequest(fmt.Sprintf("code: %d is not possible here", in.Code), "use 135, 137, 139, 151, 152, 156 or 157")
+		return Done{}, BadRequest(fmt.Sprintf("code: %d is not allowed here", in.Code), "use 135, 137, 139, 151, 152, 156 or 157")
 	}
 	if !s.o.Broker.Disconnect(in.ID, packet.Reason(in.Code)) {
 		return Done{}, NotFound(fmt.Sprintf("the client %q is not connected", in.ID), "")

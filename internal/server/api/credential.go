@@ -18,7 +18,7 @@ import (
 // to end a long request that has nothing to write.
 const recheckPeriod = time.Second
 
-var errCredentialEnded = errors.New("the token or the login has ended")
+var errCredentialEnded = errors.New("the token or login is no longer valid")
 
 // credential is the token or the login of a running request.
 type credential struct {

@@ -11,8 +11,8 @@ import (
 // Denied is a topic that a user has tried to use, and that the access rules forbid.
 type Denied struct {
 	Action   string    `json:"action" doc:"publish or subscribe."`
-	Topic    string    `json:"topic" doc:"Topic name, or topic filter without $share. Only the first 256 bytes of a longer one."`
-	ClientID string    `json:"client_id" doc:"The client that tried it last."`
+	Topic    string    `json:"topic" doc:"Topic name, or topic filter without $share. Truncated to 256 bytes."`
+	ClientID string    `json:"client_id" doc:"Client that made the last attempt."`
 	Last     time.Time `json:"last"`
 	Rule     string    `json:"rule" doc:"The rule that denies it, or \"no rule\"."`
 }

@@ -44,7 +44,7 @@ func backupLink(ctx context.Context, s *Server, _ *None) (BackupLink, error) {
 	}
 	if !s.downloads.begin() {
 		return BackupLink{}, Problem{
-			Status: http.StatusConflict, Detail: "another backup is being made or downloaded", Hint: "try again when it is done",
+			Status: http.StatusConflict, Detail: "another backup is being created or downloaded", Hint: "try again when it is done",
 		}
 	}
 	c, _ := ctx.Value(credentialKey{}).(credential)
@@ -65,8 +65,8 @@ func (s *Server) backUpForDownload(ctx context.Context) (int64, error) {
 	err := s.backUp(ctx, s.downloads.backup())
 	if isDiskFull(err) {
 		return 0, Problem{
-			Status: http.StatusInsufficientStorage, Detail: "the broker's disk has no room to prepare the backup",
-			Hint: "make room, or write the backup to another disk with `myelin store backup`",
+			Status: http.StatusInsufficientStorage, Detail: "not enough space on the broker's disk to prepare the backup",
+			Hint: "free up space, or write the backup to another disk with `myelin store backup`",
 		}
 	}
 	if err != nil {
@@ -86,8 +86,8 @@ func (s *Server) serveDownload(w http.ResponseWriter, r *http.Request) {
 	}
 	x := s.downloads.take(r.URL.Query().Get("code"))
 	if x == nil {
-		s.o.Logger.Warn("http request refused", "address", r.RemoteAddr, "err", "unknown link to a backup")
-		Refuse(w, NotFound("this link was used before, is older than a minute, or belongs to another node", "ask for the backup again"))
+		s.o.Logger.Warn("http request refused", "address", r.RemoteAddr, "err", "unknown backup link")
+		Refuse(w, NotFound("this link was already used, is more than a minute old, or belongs to another node", "request the backup again"))
 		return
 	}
 	defer s.downloads.end()

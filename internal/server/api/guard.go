@@ -89,13 +89,13 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	case (from.loopback || from.skipsTLS()) && !knownHost: // no certificate stops DNS rebinding there
 		Refuse(w, Problem{
 			Status: http.StatusMisdirectedRequest, Detail: "the host " + r.Host + " is not a loopback address",
-			Hint: "use localhost or 127.0.0.1; behind a proxy, set `public_url` in section http",
+			Hint: "use localhost or 127.0.0.1; behind a proxy, set `public_url` in the http section",
 		})
 	case s.fromOtherSite(r) && (s.o.Embeddable == nil || !s.o.Embeddable(r)):
 		Refuse(w, Problem{
 			Status: http.StatusForbidden,
-			Detail: "the request comes from a page of another site",
-			Hint:   "open the address directly; behind a proxy, set `public_url` in section http",
+			Detail: "the request comes from another site",
+			Hint:   "open the address directly; behind a proxy, set `public_url` in the http section",
 		})
 	default:
 		most := int64(bodyBytes)
@@ -168,7 +168,7 @@ func (s *Server) requireRole(need Role, h http.Handler) http.Handler {
 			who.origin = s.pageFor(r)
 		case bearer && s.o.Waiting != nil: // it may be in the store, which is not open yet
 			if !open {
-				Refuse(w, Problem{Status: http.StatusServiceUnavailable, Detail: "this node cannot check the token before it has joined"})
+				Refuse(w, Problem{Status: http.StatusServiceUnavailable, Detail: "this node cannot check the token until it has joined"})
 				return
 			}
 		case bearer:
@@ -181,7 +181,7 @@ func (s *Server) requireRole(need Role, h http.Handler) http.Handler {
 			w.Header().Set("WWW-Authenticate", "Bearer")
 			hint := "create one with `myelin ctl token add`, and send it as `Authorization: Bearer TOKEN`"
 			if isHealth(r.URL.Path) {
-				hint += "; for a load balancer, add `health` to the setting http.open"
+				hint += "; for a load balancer, add `health` to http.open"
 			}
 			Refuse(w, Problem{Status: http.StatusUnauthorized, Detail: wrong, Hint: hint})
 			return

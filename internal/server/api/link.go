@@ -13,7 +13,7 @@ import (
 )
 
 type openIn struct {
-	Remote bool `query:"remote" doc:"Give the link an address that other machines reach, such as a phone."`
+	Remote bool `query:"remote" doc:"Use an address reachable from other devices, such as a phone."`
 }
 
 // LoginLink is a single-use link that logs a browser in.
@@ -87,7 +87,7 @@ func (s *Server) pageOf(ctx context.Context) (string, error) {
 	if base := s.ownPage(); base != "" {
 		return base, nil
 	}
-	return "", Problem{Status: http.StatusConflict, Detail: "the HTTP server has no listener", Hint: "set `listen` in section http"}
+	return "", Problem{Status: http.StatusConflict, Detail: "the HTTP server has no listener", Hint: "set `listen` in the http section"}
 }
 
 // remotePage returns a URL at which other machines can reach the web page. The argument is the URL that the sender of
@@ -103,8 +103,8 @@ func (s *Server) remotePage(used string) (string, error) {
 		}
 	}
 	return "", Problem{
-		Status: http.StatusConflict, Detail: "only this machine can reach the page: it listens on no address of a network",
-		Hint: "set `listen` in section http to an address such as :8090, or `public_url` to that of a proxy, and restart the program",
+		Status: http.StatusConflict, Detail: "only this machine can reach the web UI, because it does not listen on a network address",
+		Hint: "in the http section, set `listen` to an address such as :8090, or `public_url` to a proxy's address, and restart Myelin",
 	}
 }
 

@@ -150,12 +150,12 @@ func (l *logins) sum(text []byte) ([]byte, error) {
 }
 
 type logInIn struct {
-	Code SecretParam `json:"code" use:"req" doc:"Code of a link from open. It works once, for 10 minutes."`
+	Code SecretParam `json:"code" use:"req" doc:"Single-use code from a login link (see open). Expires after 10 minutes."`
 }
 
 // Login is a new session of a browser.
 type Login struct {
-	Token   string    `json:"token" doc:"To send as the bearer token of each request."`
+	Token   string    `json:"token" doc:"Send this as the bearer token with each request."`
 	Expires time.Time `json:"expires"`
 }
 
@@ -164,8 +164,8 @@ func logIn(ctx context.Context, s *Server, in *logInIn) (Login, error) {
 	if !ok {
 		return Login{}, Problem{
 			Status: http.StatusUnauthorized,
-			Detail: "this link was used before, or is older than 10 minutes",
-			Hint:   "get a new one from `myelin ctl open`, or from the settings in a browser that is logged in",
+			Detail: "this link was already used or is more than 10 minutes old",
+			Hint:   "get a new one with `myelin ctl open`, or from the settings in a logged-in browser",
 		}
 	}
 	if err := s.logins.share(ctx, nil); err != nil { // the page is needed most when the store is in trouble
@@ -177,16 +177,16 @@ func logIn(ctx context.Context, s *Server, in *logInIn) (Login, error) {
 
 // Visitor says who is asking, and what this program is.
 type Visitor struct {
-	Name    string `json:"name,omitempty" doc:"Name of the token. Absent: not logged in."`
+	Name    string `json:"name,omitempty" doc:"Token name. Omitted if not logged in."`
 	Role    string `json:"role" doc:"open (not logged in), read, operate, admin or provision."`
-	Cluster bool   `json:"cluster,omitempty" doc:"The broker is a node of a cluster."`
+	Cluster bool   `json:"cluster,omitempty" doc:"The broker is a cluster node."`
 	Healthy bool   `json:"healthy" doc:"The broker accepts clients, or the monitor runs its probes."`
-	Broker  bool   `json:"broker" doc:"This program has a broker."`
-	Monitor bool   `json:"monitor" doc:"This program or its cluster has a monitor."`
-	Version string `json:"version,omitempty" doc:"Only after a login."`
+	Broker  bool   `json:"broker" doc:"This process runs a broker."`
+	Monitor bool   `json:"monitor" doc:"This process or its cluster runs a monitor."`
+	Version string `json:"version,omitempty" doc:"Only when logged in."`
 
-	StoredUsers bool `json:"stored_users,omitempty" doc:"The broker stores users. Only after a login."`
-	StatusPage  bool `json:"status_page,omitempty" doc:"The sender can open /status without a token."`
+	StoredUsers bool `json:"stored_users,omitempty" doc:"The broker stores users. Only when logged in."`
+	StatusPage  bool `json:"status_page,omitempty" doc:"The caller can open /status without a token."`
 }
 
 func whoami(ctx context.Context, s *Server, _ *None) (Visitor, error) {

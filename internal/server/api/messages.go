@@ -22,12 +22,12 @@ type Subscription struct {
 	NoLocal           bool   `json:"no_local" wide:"1"`
 	RetainAsPublished bool   `json:"retain_as_published" wide:"1"`
 	RetainHandling    int    `json:"retain_handling" wide:"1"`
-	ID                uint32 `json:"id,omitempty" doc:"The Subscription Identifier."`
+	ID                uint32 `json:"id,omitempty" doc:"Subscription identifier."`
 }
 
 type subscriptionsIn struct {
-	Client string `query:"client" doc:"Only those of this client."`
-	Topic  string `query:"topic" doc:"Only those that match this topic name."`
+	Client string `query:"client" doc:"Only this client's subscriptions."`
+	Topic  string `query:"topic" doc:"Only subscriptions that match this topic name."`
 	Paging
 }
 
@@ -72,16 +72,16 @@ func subscriptions(ctx context.Context, s *Server, in *subscriptionsIn) (page Pa
 type Retained struct {
 	Topic   string    `json:"topic"`
 	QoS     int       `json:"qos"`
-	Since   time.Time `json:"since" doc:"When it was published."`
-	Expiry  int64     `json:"expiry,omitempty" unit:"seconds" doc:"Seconds until it expires. Absent: never."`
-	Size    int       `json:"size" unit:"bytes" doc:"Bytes of the payload."`
+	Since   time.Time `json:"since" doc:"When the message was published."`
+	Expiry  int64     `json:"expiry,omitempty" unit:"seconds" doc:"Seconds until the message expires. Omitted if it never does."`
+	Size    int       `json:"size" unit:"bytes" doc:"Payload size in bytes."`
 	Payload *string   `json:"payload,omitempty" doc:"The payload, if it is UTF-8 and not longer than requested."`
 	Base64  string    `json:"payload_base64,omitempty" wide:"1" doc:"The payload in base64, if it is not UTF-8 and not longer than requested."`
 }
 
 type retainedIn struct {
 	Filter  string `query:"filter" use:"arg" doc:"Topic filter. Empty: all, including $ topics."`
-	Payload int    `query:"payload" def:"1024" doc:"Longest payload that is shown, in bytes."`
+	Payload int    `query:"payload" def:"1024" doc:"Maximum payload size to show, in bytes."`
 	Paging
 }
 
@@ -170,8 +170,8 @@ type publishIn struct {
 	QoS           int    `json:"qos,omitempty" doc:"Quality of service: 0, 1 or 2."`
 	Retain        bool   `json:"retain,omitempty" doc:"Retain the message."`
 	Expiry        int64  `json:"expiry,omitempty" doc:"Message expiry interval in seconds. 0: none."`
-	ContentType   string `json:"content_type,omitempty" doc:"Content Type."`
-	ResponseTopic string `json:"response_topic,omitempty" doc:"Response Topic."`
+	ContentType   string `json:"content_type,omitempty" doc:"Content type."`
+	ResponseTopic string `json:"response_topic,omitempty" doc:"Response topic."`
 }
 
 func publish(ctx context.Context, s *Server, in *publishIn) (Done, error) {
@@ -180,7 +180,7 @@ func publish(ctx context.Context, s *Server, in *publishIn) (Done, error) {
 	}
 	if in.Base64 != "" {
 		if in.Payload != "" {
-			return Done{}, BadRequest("payload and payload_base64 exclude each other", "use only one")
+			return Done{}, BadRequest("payload and payload_base64 are mutually exclusive", "use only one")
 		}
 		b, err := base64.StdEncoding.DecodeString(in.Base64)
 		if err != nil {

@@ -33,7 +33,7 @@ func redirectToTLS(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Connection", "close")
 	reads := r.Method == http.MethodGet || r.Method == http.MethodHead
 	if !reads || r.Host == "" || r.Header.Get("Authorization") != "" || isHealth(r.URL.Path) { // a 307 counts as healthy
-		Refuse(w, BadRequest("this port needs HTTPS", "write https:// for http://"))
+		Refuse(w, BadRequest("this port requires HTTPS", "use https:// instead of http://"))
 		return
 	}
 	http.Redirect(w, r, "https://"+r.Host+r.URL.RequestURI(), http.StatusTemporaryRedirect)

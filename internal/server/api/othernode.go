@@ -96,7 +96,7 @@ func (s *Server) relayOperation(node string, o Operation, w http.ResponseWriter,
 	}
 }
 
-var errIncomplete = errors.New("the answer of the other node is incomplete")
+var errIncomplete = errors.New("the response from the other node is incomplete")
 
 func refuseRelayed(w http.ResponseWriter, err error) {
 	if errors.Is(err, errIncomplete) {
@@ -134,7 +134,7 @@ func (s *Server) relay(node string, w http.ResponseWriter, r *http.Request, body
 	case err != nil:
 		return Problem{
 			Status: http.StatusServiceUnavailable, Detail: "cannot ask the node " + node + ", which runs it: " + err.Error(),
-			Hint: "try again in some seconds; a change may have been made",
+			Hint: "try again in a few seconds; a change may already have been made",
 		}
 	case head.Status >= http.StatusBadRequest && json.Unmarshal(whole, &p) == nil:
 		return p
@@ -183,7 +183,7 @@ func (s *Server) serveNode(ctx context.Context, from string, question []byte, an
 	r.RemoteAddr = f.Address
 	defer func() { // as in net/http, a panic ends only its request
 		if why := recover(); why != nil {
-			err = fmt.Errorf("the answer broke off: %v", why)
+			err = fmt.Errorf("the response was interrupted: %v", why)
 		}
 	}()
 	w := &nodeWriter{to: answer, head: relayedHead{Header: http.Header{}}}

@@ -10,7 +10,7 @@ import (
 // Page is one page of a list.
 type Page[T any] struct {
 	Items []T    `json:"items"`
-	Next  string `json:"next,omitempty" doc:"The cursor of the next page. Absent: this is the last."`
+	Next  string `json:"next,omitempty" doc:"Cursor for the next page. Omitted on the last page."`
 }
 
 // avoidNull ensures that the items of an empty page are encoded in JSON as [] instead of null.
@@ -22,8 +22,8 @@ func (p *Page[T]) avoidNull() {
 
 // Paging contains the parameters that every list has.
 type Paging struct {
-	Limit  int    `query:"limit" def:"100" doc:"Maximum number, 1 to 1000."`
-	Cursor string `query:"cursor" doc:"Start of the page: the value of next in the previous page."`
+	Limit  int    `query:"limit" def:"100" doc:"Maximum number of results, 1 to 1000."`
+	Cursor string `query:"cursor" doc:"Where the page starts: the value of next from the previous page."`
 }
 
 // Check returns a Problem if the limit is out of range.

@@ -13,14 +13,14 @@ type Period struct {
 	Back  time.Duration `query:"back" def:"24h" doc:"Start of the period, counted back from now."`
 	Until time.Duration `query:"until" def:"0s" doc:"End of the period, counted back from now."`
 	From  string        `query:"from" doc:"Start of the period, instead of back: a time such as 2026-12-20T08:00:00Z, or a date (midnight UTC)."`
-	To    string        `query:"to" doc:"End of the period, instead of until, written like from. Without from, back counts from it."`
+	To    string        `query:"to" doc:"End of the period, instead of until, in the same format as from. Without from, back counts from this time."`
 }
 
 // Times returns the start and the end of the period.
 func (p Period) Times(now time.Time) (from, to time.Time, err error) {
 	relative := p.From == "" && p.To == ""
 	if (relative && p.Back <= p.Until) || p.Until < 0 || p.Back < 0 {
-		return from, to, BadRequest("back: it must be longer than until", "for example: back=24h")
+		return from, to, BadRequest("back: must be longer than until", "for example: back=24h")
 	}
 	if to, err = ReadTime("to", p.To, now.Add(-p.Until)); err != nil {
 		return from, to, err

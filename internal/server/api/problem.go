@@ -100,7 +100,7 @@ func ProblemOf(err error, known ...KnownError) Problem {
 	case err == nil, errors.As(err, &p):
 		return p
 	case errors.As(err, &long):
-		detail := fmt.Sprintf("the body is longer than %d bytes", long.Limit)
+		detail := fmt.Sprintf("the body exceeds %d bytes", long.Limit)
 		return Problem{Status: http.StatusRequestEntityTooLarge, Detail: detail, Hint: "send less at a time"}
 	case errors.As(err, &syntax), errors.As(err, &kind), errors.As(err, &wrong),
 		strings.HasPrefix(err.Error(), "json: "), errors.Is(err, io.ErrUnexpectedEOF):

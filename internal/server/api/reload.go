@@ -12,8 +12,8 @@ import (
 
 // Reloaded is the result of a reload that has taken effect.
 type Reloaded struct {
-	Changed      []string `json:"changed" doc:"The settings that this reload has changed."`
-	NeedsRestart []string `json:"needs_restart" doc:"The settings whose new values take effect at the next start."`
+	Changed      []string `json:"changed" doc:"Settings changed by this reload."`
+	NeedsRestart []string `json:"needs_restart" doc:"Settings whose new values require a restart."`
 }
 
 // Text returns the result for people.
@@ -30,7 +30,7 @@ func (r Reloaded) Text() string {
 
 func reloadNow(ctx context.Context, s *Server, _ *None) (Reloaded, error) {
 	if s.o.ReloadNow == nil {
-		return Reloaded{}, NotFound("this program has no configuration to reload", "")
+		return Reloaded{}, NotFound("this process has no configuration to reload", "")
 	}
 	result, err := s.o.ReloadNow(ctx)
 	faults, ok := errors.AsType[fault.Faults](err)
@@ -41,7 +41,7 @@ func reloadNow(ctx context.Context, s *Server, _ *None) (Reloaded, error) {
 		Status: http.StatusUnprocessableEntity, Detail: "the configuration is not reloaded: " + faults[0].String(), Hint: faults[0].Hint,
 	}
 	if more := len(faults) - 1; more > 0 {
-		p.Detail += fmt.Sprintf(" (and %d more, which the broker's log has)", more)
+		p.Detail += fmt.Sprintf(" (and %d more in the broker's log)", more)
 	}
 	return result, p
 }

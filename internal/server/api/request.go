@@ -85,7 +85,7 @@ func (s *Server) offers(o Operation) error {
 			Hint: "`myelin ctl cluster list` lists the nodes",
 		}
 	case s.o.Waiting == nil && s.o.Broker == nil && !o.Is(Standalone):
-		return NotFound("this program runs a monitor, not a broker", "use the HTTP server of the broker")
+		return NotFound("this process runs a monitor, not a broker", "use the broker's HTTP server")
 	}
 	return nil
 }
@@ -187,7 +187,7 @@ func (o Operation) read(r *http.Request, in reflect.Value) error {
 			return BadRequest(p.Name+" is missing or empty", p.Doc)
 		}
 		if s := field.String(); p.Values != nil && !slices.Contains(p.Values, s) {
-			return BadRequest(fmt.Sprintf("%s: %q is not possible", p.Name, s), "use one of "+strings.Join(p.Values, ", "))
+			return BadRequest(fmt.Sprintf("%s: %q is not allowed", p.Name, s), "use one of "+strings.Join(p.Values, ", "))
 		}
 	}
 	for name := range query {

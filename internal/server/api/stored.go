@@ -13,7 +13,7 @@ type Stored struct {
 
 // Replaced lists the secrets that were dropped when a stored entry was replaced.
 type Replaced struct {
-	RemovedSecrets []string `json:"removed_secrets,omitempty" show:"json" doc:"The secrets of the replaced entry that were not given again."`
+	RemovedSecrets []string `json:"removed_secrets,omitempty" show:"json" doc:"Secrets of the replaced entry that were not supplied again."`
 }
 
 // Replacing compares the names of an entry's secrets before and after a replacement, and returns the names that were
@@ -27,6 +27,6 @@ func (r Replaced) Note() string {
 	if len(r.RemovedSecrets) == 0 {
 		return ""
 	}
-	return "this has removed the stored secrets that you did not give again: " + strings.Join(r.RemovedSecrets, ", ") +
-		"; if it needs them, repeat the command with them"
+	return "removed the stored secrets that you did not supply again: " + strings.Join(r.RemovedSecrets, ", ") +
+		"; if they are needed, repeat the command with them"
 }

@@ -42,7 +42,7 @@ type watched struct {
 func stream(ctx context.Context, s *Server, in *streamIn) (Stream, error) {
 	paths := strings.Fields(in.Watch)
 	if len(paths) == 0 || len(paths) > maxWatched {
-		return Stream{}, BadRequest(fmt.Sprintf("watch: expected 1 to %d paths", maxWatched), "separate them by spaces")
+		return Stream{}, BadRequest(fmt.Sprintf("watch: expected 1 to %d paths", maxWatched), "separate them with spaces")
 	}
 	var all []*watched
 	for _, path := range paths {

@@ -16,8 +16,8 @@ type subscribeIn struct {
 	clientIn
 	Filter string `json:"filter" use:"argreq" doc:"Topic filter."`
 	QoS    *int   `json:"qos" def:"1" doc:"Quality of service: 0, 1 or 2. The ACL may lower it."`
-	Create bool   `json:"create" doc:"Create the session if there is none, so that messages wait for a client that has never connected."`
-	User   string `json:"user" doc:"The user of a session that is created. An existing one must belong to this user."`
+	Create bool   `json:"create" doc:"Create the session if needed, so that messages are queued for a client that has never connected."`
+	User   string `json:"user" doc:"User for a new session. An existing session must belong to this user."`
 }
 
 func subscribe(ctx context.Context, s *Server, in *subscribeIn) (Done, error) {
@@ -54,7 +54,7 @@ func subscriptionProblem(err error) error {
 		p.Status = http.StatusNotFound
 		p.Hint = "`myelin ctl subscription list` lists them"
 	case packet.NotAuthorized:
-		p.Hint = "the rights of the session's user apply; --user names that of a new session"
+		p.Hint = "the permissions of the session's user apply; --user sets the user of a new session"
 	case packet.ServerBusy:
 		p.Status = http.StatusServiceUnavailable
 		p.Hint = "try again"

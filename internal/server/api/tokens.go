@@ -73,7 +73,7 @@ func parseTokens(file string, text []byte) (all []Token, err error) {
 // stored anywhere.
 func AddToken(file, name string, role Role) (secret string, err error) {
 	if !regexp.MustCompile(`^[\w.@-]{1,64}$`).MatchString(name) {
-		return "", fmt.Errorf("%q is not a valid name for a token: use letters, digits and ._@-", name)
+		return "", fmt.Errorf("%q is not a valid token name: use letters, digits and ._@-", name)
 	}
 	all, err := ReadTokens(file)
 	if err != nil {
@@ -197,12 +197,12 @@ func (t *tokens) follow() {
 type ListedToken struct {
 	Name   string   `json:"name"`
 	Role   string   `json:"role"`
-	Stored bool     `json:"stored" doc:"It is in the store. Otherwise it is in the file of tokens, and can only be removed there."`
-	Users  []string `json:"users,omitempty" doc:"With the role provision: the users that it manages."`
-	Grants []string `json:"grants,omitempty" doc:"With the role provision: the roles that it may grant."`
+	Stored bool     `json:"stored" doc:"The token is in the store. Otherwise it is in the token file and can only be removed there."`
+	Users  []string `json:"users,omitempty" doc:"For the provision role: the users the token manages."`
+	Grants []string `json:"grants,omitempty" doc:"For the provision role: the roles the token may grant."`
 }
 
 // NewToken is a token that was just created.
 type NewToken struct {
-	Token string `json:"token" doc:"Its secret. It is not stored, and cannot be shown again."`
+	Token string `json:"token" doc:"The token's secret. It is not stored and cannot be shown again."`
 }

@@ -24,7 +24,7 @@ type Traffic struct {
 	Seconds []float64 `json:"seconds" doc:"Seconds from there to the end of each measurement, where the next one starts."`
 	In      []float64 `json:"in" doc:"Messages per second from the client."`
 	Out     []float64 `json:"out" doc:"Messages per second to the client."`
-	Queued  []int     `json:"queued" doc:"Messages in its queue at the end."`
+	Queued  []int     `json:"queued" doc:"Queued messages at the end of the measurement."`
 }
 
 // watchedClients holds traffic measurements for the clients that were asked about. Measurements are taken only during

@@ -13,20 +13,20 @@ import (
 
 // Trouble is a finding about a client or a device.
 type Trouble struct {
-	ClientID    string    `json:"client_id" doc:"Empty: the client has sent no identifier. Only the first 1000 bytes of a longer one."`
-	Device      string    `json:"device,omitempty" doc:"Its id in the list of devices, if it is listed."`
-	Kind        string    `json:"kind" doc:"lost: messages to it were dropped; rejected: its messages or subscriptions were not accepted; refused: it cannot connect; unstable: its connections break again and again; stalled: it has stopped acknowledging; alarm: it reports smoke, gas, carbon monoxide or a leak; value: a rule matches; alert: a probe misses it, or it is a gateway and offline."`
+	ClientID    string    `json:"client_id" doc:"Empty if the client sent no ID. Truncated to 1000 bytes."`
+	Device      string    `json:"device,omitempty" doc:"ID in the device list, if listed."`
+	Kind        string    `json:"kind" doc:"lost: messages to the client were dropped; rejected: its messages or subscriptions were not accepted; refused: it cannot connect; unstable: it disconnects repeatedly; stalled: it has stopped acknowledging; alarm: it reports smoke, gas, carbon monoxide or a leak; value: a rule matches; alert: a probe reports it missing, or it is an offline gateway."`
 	Reason      string    `json:"reason" doc:"Why messages were dropped, or the name of the MQTT 5 reason code of its last connection or subscription."`
 	Text        string    `json:"text,omitempty" doc:"Details of its last connection, the topic of the last message, or the last refused filter."`
-	Count       uint64    `json:"count" doc:"Messages, subscriptions or connections."`
-	Since       time.Time `json:"since" doc:"The first one that is remembered."`
+	Count       uint64    `json:"count" doc:"Number of messages, subscriptions or connections."`
+	Since       time.Time `json:"since" doc:"Earliest occurrence on record."`
 	Last        time.Time `json:"last"`
-	User        string    `json:"user,omitempty" wide:"1" doc:"The user name of its last connection."`
-	Address     string    `json:"address,omitempty" doc:"Where its last connection came from."`
+	User        string    `json:"user,omitempty" wide:"1" doc:"User name of the last connection."`
+	Address     string    `json:"address,omitempty" doc:"Source address of the last connection."`
 	Connected   bool      `json:"connected"`
-	AtLeast     bool      `json:"at_least,omitempty" show:"json" doc:"The broker may have forgotten earlier ones."`
-	Title       string    `json:"title,omitempty" show:"json" doc:"The words that follow its name, such as: cannot connect."`
-	Particulars string    `json:"particulars,omitempty" show:"json" doc:"A sentence that follows seen."`
+	AtLeast     bool      `json:"at_least,omitempty" show:"json" doc:"Earlier occurrences may no longer be on record."`
+	Title       string    `json:"title,omitempty" show:"json" doc:"Text shown after the name, such as: cannot connect."`
+	Particulars string    `json:"particulars,omitempty" show:"json" doc:"A sentence shown after seen."`
 	Critical    bool      `json:"critical,omitempty" show:"json"`
 	Diagnosis
 }
@@ -34,8 +34,8 @@ type Trouble struct {
 // Diagnosis says in plain words what is wrong, or why a connection has failed.
 type Diagnosis struct {
 	Seen    string `json:"seen,omitempty" show:"json" doc:"What the broker saw."`
-	Usually string `json:"usually,omitempty" show:"json" doc:"What usually causes that. It is a guess."`
-	Will    string `json:"will,omitempty" show:"json" doc:"The topic of its last will, if that is not allowed."`
+	Usually string `json:"usually,omitempty" show:"json" doc:"The usual cause. This is a guess."`
+	Will    string `json:"will,omitempty" show:"json" doc:"Last will topic, if it is not allowed."`
 }
 
 // InWords returns the row that a terminal shows.
@@ -68,8 +68,8 @@ func (d Diagnosis) inWords(reason, detail string) (words, more string) {
 }
 
 type troubleIn struct {
-	Period time.Duration `query:"period" def:"1h" doc:"Only trouble within this time."`
-	Limit  int           `query:"limit" def:"100" doc:"Maximum number. 0: all."`
+	Period time.Duration `query:"period" def:"1h" doc:"Only problems within this period."`
+	Limit  int           `query:"limit" def:"100" doc:"Maximum number of results. 0: all."`
 }
 
 // TroublePeriod is how long a problem of a client or device is reported after it happened.

@@ -59,7 +59,7 @@ func (s *Server) dialBroker(o Operation, r *http.Request) (net.Conn, error) {
 		return nil, err
 	}
 	if !strings.EqualFold(r.Header.Get("Upgrade"), tunnelProtocol) {
-		return nil, BadRequest("the request lacks `Upgrade: "+tunnelProtocol+"`", "a proxy must pass on the headers Upgrade and Connection")
+		return nil, BadRequest("the request lacks `Upgrade: "+tunnelProtocol+"`", "a proxy must forward the Upgrade and Connection headers")
 	}
 	return hidden.Get(s.o.Broker).DialCtl()
 }

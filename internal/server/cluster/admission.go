@@ -161,8 +161,8 @@ func (r *joinRequest) check(cluster engine) error {
 	return r.checkUsers(cluster.Catalog(), otherAuthority)
 }
 
-var errWasMember = fault.New("it has the data of a single broker or a backup, but the cluster has had a node of this name before",
-	"to replace that node, start it with an empty data directory; to add the data of another broker, take a new name")
+var errWasMember = fault.New("it contains the data of a single broker or a backup, but the cluster has had a node of this name before",
+	"to replace that node, start it with an empty data directory; to add the data of another broker, choose a new name")
 
 // errNoOrigin refuses a restored dump or a backup by an older release. The cluster cannot tell whose data they hold.
 var errNoOrigin = fault.New("it does not say which broker it comes from, and may be an old copy of the cluster's own data",
@@ -220,7 +220,7 @@ func (r *joinRequest) checkUsers(cluster store.Catalog, otherAuthority bool) err
 	if !inUse {
 		return err
 	}
-	return fault.New("the devices of this broker trust another authority than those of the cluster",
+	return fault.New("this broker's devices trust a different CA than the cluster's devices",
 		"start this broker alone, and run `myelin ctl user export --secrets >users.jsonl`; on a node, run "+
 			"`myelin ctl user import users.jsonl`, which replaces users of the same names; join again, and give these devices "+
 			"the certificate that `myelin ctl broker authority` prints on a node. They keep their passwords and queues")

@@ -125,7 +125,7 @@ func (d *Data) setStateAside(ctx context.Context, net Network, o Options) error 
 		err = os.Rename(d.notePath(), filepath.Join(d.AsideDir(), noteFile))
 	}
 	if err != nil {
-		return fmt.Errorf("set the damaged state aside: %w", err)
+		return fmt.Errorf("move the damaged state aside: %w", err)
 	}
 	return nil
 }

@@ -60,7 +60,7 @@ func (n *Node) remaining(ctx context.Context, without string) (ready []Member, e
 	}
 	if voters < needed {
 		return nil, fmt.Errorf("without %s, the cluster would lack a majority of %d ready nodes: %s",
-			without, needed, cmp.Or(strings.Join(missing, ", "), "it has no further node"))
+			without, needed, cmp.Or(strings.Join(missing, ", "), "there are no other nodes"))
 	}
 	return ready, cmp.Or(checkHistory(members, without), checkGaps(members, without))
 }

@@ -87,7 +87,7 @@ func checkGaps(members []Member, without string) error {
 		return nil
 	}
 	when := func(millis int64) string { return time.UnixMilli(millis).UTC().Format(time.RFC3339) }
-	return fmt.Errorf("%s is the last node that has the history of messages from %s to %s; the others copy that part if they have room",
+	return fmt.Errorf("%s is the last node that has the history of messages from %s to %s; the others copy that part if they have space",
 		without, when(onlyCopy[0][0]), when(onlyCopy[0][1]))
 }
 

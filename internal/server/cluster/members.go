@@ -101,7 +101,7 @@ func describeDisk(slowSync time.Duration) string {
 	if slowSync == 0 {
 		return ""
 	}
-	return fmt.Sprintf("its disk is slow, and needs %v for a sync", slowSync)
+	return fmt.Sprintf("its disk is slow: a sync takes %v", slowSync)
 }
 
 // clockTolerance is the offset from which a node's clock counts as wrong.

@@ -60,7 +60,7 @@ func TestWhichDataMayJoin(t *testing.T) {
 		"the same users":                {records{ada}, records{ada, user("bob", "other")}, disk.IDFile, ""},
 		"a removed user":                {records{removal}, records{ada}, "", `has removed: ["ada"]`},
 		"another authority, unused":     {records{authority("a")}, records{authority("b"), ada}, "", ""},
-		"another authority, in use":     {records{authority("a"), user("ada", "x")}, records{authority("b"), ada}, "", "another authority"},
+		"another authority, in use":     {records{authority("a"), user("ada", "x")}, records{authority("b"), ada}, "", "a different CA"},
 		"users that were imported":      {records{authority("a"), ada}, records{authority("b"), ada}, "", ""},
 	} {
 		t.Run(name, func(t *testing.T) {

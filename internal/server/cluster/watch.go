@@ -88,7 +88,7 @@ func (n *Node) checkClock(wasWrong bool) bool {
 	switch {
 	case wrong && !wasWrong:
 		n.o.Logger.Warn("the clock of this node differs from those of the other nodes", "ahead", offset.Round(time.Second),
-			"hint", "synchronize the clocks, because each node dates the messages of its clients")
+			"hint", "synchronize the clocks, because each node timestamps its clients' messages")
 	case wasWrong && !wrong:
 		n.o.Logger.Info("the clock of this node no longer differs from those of the other running nodes")
 	}
