@@ -20,35 +20,35 @@ func (c Cause) Words() Words {
 	case BadLogin:
 		return Words{Seen: "wrong user name or password"}
 	case WillDenied:
-		return Words{Seen: "the topic of its last will is not allowed"}
+		return Words{Seen: "last will topic not allowed"}
 	case IdentifierInUse:
 		return Words{"its client identifier belongs to " + c.Rival.describe(), "two devices have the same client identifier"}
 	case CutPublish:
-		return Words{c.Text, "its program exits or sleeps before the message has left, or its network has failed"}
+		return Words{c.Text, "the client exits or sleeps before the message is fully sent, or its network failed"}
 	case Closed:
-		return Words{c.Text, "its program has ended or restarted, or a router or proxy has ended the connection"}
+		return Words{c.Text, "the client exited or restarted, or a router or proxy closed the connection"}
 	case KeepAlive:
 		return Words{
-			Seen:    "nothing came from it within its keep alive",
+			Seen:    "no data received within the keep-alive interval",
 			Usually: "it has lost its power or its network, its program blocks or never pings, or it sleeps without a DISCONNECT",
 		}
 	case Stalled:
 		return Words{
-			Seen:    "it began a packet, and did not complete it within its keep alive",
-			Usually: "its program sends more or fewer bytes than a packet announces, or its network has failed",
+			Seen:    "packet still incomplete after the keep-alive interval",
+			Usually: "the client sends more or fewer bytes than the packet length specifies, or its network failed",
 		}
 	case NoPing:
 		return Words{
-			Seen:    "nothing came from it within its keep alive, although its machine still received data",
-			Usually: "its library sends no PINGREQ while it receives messages, or its program blocks",
+			Seen:    "no data received within the keep-alive interval, although the client's host was still receiving",
+			Usually: "the client library sends no PINGREQ while receiving messages, or the client is blocked",
 		}
 	case TakenOver:
 		return c.takeoverWords()
 	case Goodbye:
-		return Words{Seen: "it disconnected with the reason " + c.Code.String()}
+		return Words{Seen: "the client disconnected with reason " + c.Code.String()}
 	case ThrownOut:
 		if c.StrayByte {
-			return Words{c.codeAndText(), "the packet before it had a wrong length, as when a program counts characters instead of bytes"}
+			return Words{c.codeAndText(), "the previous packet had the wrong length, as when a client counts characters instead of bytes"}
 		}
 		return Words{Seen: c.codeAndText()}
 	}
@@ -56,14 +56,14 @@ func (c Cause) Words() Words {
 }
 
 func (c Cause) takeoverWords() Words {
-	const replaced = "another connection with its client identifier has replaced it"
+	const replaced = "replaced by another connection with the same client ID"
 	if c.Rival.Address == "" {
 		return Words{
 			Seen:    replaced,
 			Usually: "it came back after a restart or a network failure, or two programs have the same client identifier",
 		}
 	}
-	return Words{replaced + ", from " + Host(c.Rival.Address), "two devices have the same client identifier"}
+	return Words{replaced + ", from " + Host(c.Rival.Address), "two devices use the same client ID"}
 }
 
 // codeAndText returns "code: text". It leaves out a code that is unspecific, or a text that only repeats the code.

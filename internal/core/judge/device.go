@@ -172,7 +172,7 @@ func (v Verdict) describe(f *Facts) (state string, rest cause.Words) {
 	case f.CutOff:
 		return "", cause.Words{Seen: "its gateway is offline"}
 	case v.State == Never:
-		return "", cause.Words{Seen: "it has never connected", Usually: "it has a wrong address of the broker, or no network"}
+		return "", cause.Words{Seen: "it has never connected", Usually: "wrong broker address or no network connection"}
 	case v.State != Offline:
 		return "it is silent", rest
 	case f.IsOwnGateway:

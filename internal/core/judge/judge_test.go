@@ -75,8 +75,8 @@ func TestAFactIsNotRepeatedAsAGuess(t *testing.T) {
 func TestTakeovers(t *testing.T) {
 	holder := Holder{Connected: true, Peer: cause.Peer{Address: "192.0.2.1:9"}}
 	for hosts, want := range map[string]string{
-		"2121": "connections from 192.0.2.1 and 192.0.2.2 have the same client identifier, and have replaced each other 4 times",
-		"1122": "its connection broke 4 times; the last time: another connection with its client identifier has replaced it",
+		"2121": "connections from 192.0.2.1 and 192.0.2.2 use the same client ID and have replaced each other 4 times",
+		"1122": "the connection dropped 4 times; most recently: replaced by another connection with the same client ID",
 		"21":   "",
 	} {
 		var endings recent.Endings
@@ -124,7 +124,7 @@ func TestBreaksAreExplainedByTheirDominantCause(t *testing.T) {
 	got := Connections(endings, ago(3600), func(string) Holder { return Holder{} })[0].Words()
 	takeover := endings.All[1].Cause.Words()
 	last := endings.All[0].Cause.Words()
-	want := "its connection broke 6 times, 5 times with one cause: " + takeover.Seen + "; the last time: " + last.Seen
+	want := "the connection dropped 6 times, 5 times with the same cause: " + takeover.Seen + "; most recently: " + last.Seen
 	if got.Seen != want || got.Usually != takeover.Usually {
 		t.Errorf("got %q, want %q with the usual cause %q", got, want, takeover.Usually)
 	}

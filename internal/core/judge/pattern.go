@@ -27,36 +27,36 @@ const (
 	longestReconnect = 3 * time.Minute
 )
 
-// patternOf describes what most of a client's broken connections have in common. Seen continues the sentence "its
-// connection broke 5 times, ". The result is zero if they have nothing in common. breaks has the latest first.
+// patternOf describes what most of a client's broken connections have in common. Seen continues the sentence "the
+// connection dropped 5 times, ". The result is zero if they have nothing in common. breaks has the latest first.
 func patternOf(breaks []recent.Ending) cause.Words {
 	if words, ok := sameMessage(breaks); ok {
 		return words
 	}
 	age, sameAge := findAlike(breaks, ageOf, isAboutEqual)
 	idle, sameIdle := findAlike(breaks, silenceOf, isAboutEqual)
-	idleWords := "after it had sent nothing for "
+	idleWords := "after the client had sent nothing for "
 	if !sameIdle {
 		idle, sameIdle = findAlike(breaks, idleTimeOf, isAboutEqual)
 		idleWords = "without traffic in either direction for "
 	}
 	const (
-		timer   = "a timer or a watchdog restarts it, or a router or proxy limits the age of connections"
-		timeout = "a router or proxy ends idle connections; set its keep alive below that time"
+		timer   = "a timer or watchdog restarts the client, or a router or proxy limits the connection lifetime"
+		timeout = "a router or proxy closes idle connections; set the client's keep-alive below that time"
 	)
 	switch {
 	case sameAge && followsKeepAlive(median(age.values), breaks[0].KeepAlive):
 		return cause.Words{
-			Seen: fmt.Sprintf("%s at the age of %s, with a keep alive of %.0f s",
+			Seen: fmt.Sprintf("%s after being connected for %s, with a keep-alive of %.0f s",
 				age.often, about(age.values), breaks[0].KeepAlive.Seconds()),
-			Usually: "it gives up on the answer to its ping, because it reads its messages too slowly or its program blocks; " +
+			Usually: "the client times out waiting for the ping response because it reads messages too slowly or is blocked; " +
 				"or a proxy misses its ping",
 		}
 	case sameAge && sameIdle && median(age.values) < 2*median(idle.values): // it has never survived so long a silence
-		return cause.Words{Seen: idle.often + " " + idleWords + about(idle.values) + ", and at the age of " + about(age.values),
-			Usually: timeout + "; or a timer restarts it"}
+		return cause.Words{Seen: idle.often + " " + idleWords + about(idle.values) + ", and after being connected for " + about(age.values),
+			Usually: timeout + "; or a timer restarts the client"}
 	case sameAge: // with regular pings, the same age brings the same idle time
-		return cause.Words{Seen: age.often + " at the age of " + about(age.values), Usually: timer}
+		return cause.Words{Seen: age.often + " after being connected for " + about(age.values), Usually: timer}
 	case sameIdle:
 		return cause.Words{Seen: idle.often + " " + idleWords + about(idle.values), Usually: timeout}
 	}
@@ -74,7 +74,7 @@ func dominantCause(breaks []recent.Ending) cause.Words {
 		return cause.Words{}
 	}
 	words := breaks[i].Cause.Words()
-	words.Seen = fmt.Sprintf("%d times with one cause: %s", counts[breaks[i].Cause.Kind], words.Seen)
+	words.Seen = fmt.Sprintf("%d times with the same cause: %s", counts[breaks[i].Cause.Kind], words.Seen)
 	return words
 }
 
@@ -93,13 +93,13 @@ func sameMessage(breaks []recent.Ending) (_ cause.Words, ok bool) {
 	}
 	last := found.values[0]
 	flag := "not retained"
-	guess := "that message makes it restart or fail"
+	guess := "that message makes the client restart or fail"
 	if last.Retain {
 		flag = "retained"
-		guess = "that message is a command, such as one to restart, which it gets at each subscription; clear the retained message"
+		guess = "that message is a command, such as a restart, that is redelivered on every subscribe; clear the retained message"
 	}
 	if smallest >= event.LargeMessage {
-		guess = "that message is too large for its buffer or its memory"
+		guess = "that message is too large for the client's buffer or memory"
 	}
 	if last.Several {
 		flag += ", sent together with others"
@@ -107,7 +107,7 @@ func sameMessage(breaks []recent.Ending) (_ cause.Words, ok bool) {
 	if end := breaks[0].Cause; isNoticedLate(end.Kind) { // it may have fallen silent long after the message
 		guess += "; or " + end.Words().Usually
 	}
-	seen := fmt.Sprintf("%s after the broker had sent it %q (%s, %s)", found.often, phrase.Shorten(last.Topic, 100), size, flag)
+	seen := fmt.Sprintf("%s after the broker sent the client %q (%s, %s)", found.often, phrase.Shorten(last.Topic, 100), size, flag)
 	return cause.Words{Seen: seen, Usually: guess}, true
 }
 

@@ -41,26 +41,26 @@ func TestPatterns(t *testing.T) {
 		breaks []recent.Ending
 		want   string // a regular expression; empty: no pattern
 	}{
-		"reboot timer":     {series(cause.Closed, 60, []int{600, 603, 598}, []int{37}), `^each time at the age of about 10 min .*timer`},
-		"silent reboot":    {series(cause.TakenOver, 30, []int{620, 625, 618}, []int{20}), `age of about 10 min`},
-		"one other break":  {series(cause.Closed, 15, []int{100, 7, 100, 100}, none), `^3 of the last 4 times at the age of about 100 s`},
+		"reboot timer":     {series(cause.Closed, 60, []int{600, 603, 598}, []int{37}), `^each time after being .* about 10 min .*timer`},
+		"silent reboot":    {series(cause.TakenOver, 30, []int{620, 625, 618}, []int{20}), `connected for about 10 min`},
+		"one other break":  {series(cause.Closed, 15, []int{100, 7, 100, 100}, none), `^3 of the last 4 times after being .* 100 s`},
 		"two of one age":   {series(cause.Closed, 15, []int{100, 100, 300}, none), ``},
 		"three among many": {series(cause.Closed, 15, []int{100, 100, 100, 300, 50, 200}, none), ``},
 		"never pings":      {series(cause.KeepAlive, 60, []int{90, 90, 90}, []int{90}), ``},
 		"pings once":       {series(cause.KeepAlive, 40, []int{107, 107, 107}, []int{60}), ``},
-		"misses its pong":  {series(cause.Closed, 15, []int{30, 30, 30}, []int{0, 5}), `about 30 s, with a keep alive of 15 s.*ping`},
+		"misses its pong":  {series(cause.Closed, 15, []int{30, 30, 30}, []int{0, 5}), `about 30 s, with a keep-alive of 15 s.*ping`},
 		"two programs":     {series(cause.TakenOver, 15, []int{50, 50, 50}, none), ``},
 		"thrown out":       {series(cause.ThrownOut, 15, []int{50, 50, 50}, none, live, live, live), ``},
 
-		"proxy":          {series(cause.Closed, 300, scattered, []int{60, 61}), `^each time after it had sent nothing for about 6. s`},
-		"proxy or timer": {series(cause.Closed, 300, []int{60, 60, 60}, []int{60}), `60 s, and at the age .*proxy.*timer`},
+		"proxy":          {series(cause.Closed, 300, scattered, []int{60, 61}), `^each time after .* sent nothing for about 6. s`},
+		"proxy or timer": {series(cause.Closed, 300, []int{60, 60, 60}, []int{60}), `60 s, and after being connected .*proxy.*timer`},
 		"proxy, and commands": {
 			series(cause.Closed, 300, scattered, []int{70, 200, 120}, quiet, quiet, quiet), `^the last 3 times without traffic .* 60 s`,
 		},
 
 		"large message": {
 			series(cause.Closed, 15, scattered, none, large, larger, large),
-			`^the last 3 times after the broker had sent it "info" \(25,000 to 25,010 bytes, retained\) .*buffer`,
+			`^the last 3 times after the broker sent the client "info" \(25,000 to 25,010 bytes, retained\) .*buffer`,
 		},
 		"retained command": {
 			series(cause.TakenOver, 60, []int{20, 20, 20}, []int{19}, restart, restart, restart),

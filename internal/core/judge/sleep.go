@@ -13,7 +13,7 @@ import (
 // makes it.
 
 // SleepGuess is the usual cause of connections that look like those of a device that sleeps.
-const SleepGuess = "it sleeps between its messages, and sends no DISCONNECT"
+const SleepGuess = "the device sleeps between messages without sending DISCONNECT"
 
 // Stay describes a connection that has ended. Its durations count to the client's last input.
 type Stay struct {

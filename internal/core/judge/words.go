@@ -22,16 +22,16 @@ func (f *Finding) Words() cause.Words {
 		return f.stallWords()
 	case CannotSubscribe:
 		if f.Topic == "" {
-			return cause.Words{Seen: "the broker has refused a subscription: " + f.Reason()}
+			return cause.Words{Seen: "the broker refused a subscription: " + f.Reason()}
 		}
-		return cause.Words{Seen: "the broker has refused the subscription to " + f.Topic + ": " + f.Reason()}
+		return cause.Words{Seen: "the broker refused the subscription to " + f.Topic + ": " + f.Reason()}
 	case IsRejected:
 		if f.IsDenial() {
 			return cause.Words{Seen: "denied: " + f.Counted("message")}
 		}
 		return cause.Words{Seen: "the broker did not accept " + f.Counted("message") + " from it: " + f.Reason(), Usually: f.usualDrop()}
 	case LosesMessages:
-		return cause.Words{Seen: "it has lost " + f.Counted("message") + ": " + f.Reason(), Usually: f.usualDrop()}
+		return cause.Words{Seen: "the client lost " + f.Counted("message") + ": " + f.Reason(), Usually: f.usualDrop()}
 	}
 	return f.connectionWords()
 }
@@ -46,13 +46,13 @@ func (f *Finding) stallWords() cause.Words {
 		}
 	case f.NeverAcknowledged:
 		return cause.Words{
-			Seen:    "it has not acknowledged any message on this connection",
-			Usually: "its program does not read or acknowledge messages, or its buffer is smaller than a message",
+			Seen:    "the client has not acknowledged any message on this connection",
+			Usually: "the client does not read or acknowledge messages, or its buffer is smaller than a message",
 		}
 	}
 	return cause.Words{
-		Seen:    "it has stopped acknowledging messages, so further ones wait",
-		Usually: "its program is blocked, or its buffer is smaller than a message" + WindowHint(f.DefaultWindow),
+		Seen:    "the client has stopped acknowledging messages, so new messages are queued",
+		Usually: "the client is blocked, or its buffer is smaller than a message" + WindowHint(f.DefaultWindow),
 	}
 }
 
@@ -63,44 +63,44 @@ func WindowHint(defaultWindow int) string {
 		return ""
 	}
 	return "; limits.default_inflight allows " + phrase.Plural(defaultWindow, "unacknowledged message", "unacknowledged messages") +
-		": raise it if the network has a high latency, or if the client acknowledges in batches"
+		": raise it if the network has high latency, or if the client acknowledges in batches"
 }
 
 // usualDrop explains the drop reasons whose names do not.
 func (f *Finding) usualDrop() string {
 	switch {
 	case f.Drop == event.DropQueueFull && !f.Connected:
-		return "it is offline for longer than its queue lasts"
+		return "the client stayed offline until its queue filled up"
 	case f.Drop == event.DropQueueFull:
-		return "it reads too slowly" + WindowHint(f.DefaultWindow)
+		return "the client reads too slowly" + WindowHint(f.DefaultWindow)
 	case f.Drop == event.DropSlow:
-		return "it reads too slowly"
+		return "the client reads too slowly"
 	case f.Drop == event.DropRefused:
-		return "a queue is full, or the store or the login service has failed"
+		return "a queue is full, or the store or the auth service has failed"
 	case f.Drop == event.DropNoMember:
-		return "no member of its shared subscription could take them"
+		return "no member of its shared subscription could accept the messages"
 	}
 	return ""
 }
 
 func (f *Finding) connectionWords() cause.Words {
 	words := f.Cause.Words()
-	broke := "its connection broke " + f.Counted("time")
+	broke := "the connection dropped " + f.Counted("time")
 	if f.Series {
-		broke = f.Counted("connection") + " from " + cause.Host(f.Address) + " broke one after another, each with a new client identifier"
+		broke = f.Counted("connection") + " from " + cause.Host(f.Address) + " dropped in a row, each with a new client ID"
 	}
 	switch {
 	case f.Trouble == IsRefused:
 	case f.Cause.Rival.Address != "":
 		hosts := []string{cause.Host(f.Address), cause.Host(f.Cause.Rival.Address)}
 		words.Seen = "connections from " + min(hosts[0], hosts[1]) + " and " + max(hosts[0], hosts[1]) +
-			" have the same client identifier, and have replaced each other " + f.Counted("time")
+			" use the same client ID and have replaced each other " + f.Counted("time")
 		words.Usually = "" // the fact is the cause
 	case f.Pattern.Seen != "":
-		words.Seen = broke + ", " + f.Pattern.Seen + "; the last time: " + words.Seen
+		words.Seen = broke + ", " + f.Pattern.Seen + "; most recently: " + words.Seen
 		words.Usually = f.Pattern.Usually
 	default:
-		words.Seen = broke + "; the last time: " + words.Seen
+		words.Seen = broke + "; most recently: " + words.Seen
 	}
 	return words
 }
@@ -110,9 +110,9 @@ func (f *Finding) Particulars() string {
 	quote := func(text string) string { return strconv.Quote(phrase.Shorten(text, 200)) }
 	switch {
 	case f.Cause.Invalid != "":
-		return "its last invalid message had the topic " + quote(f.Cause.Invalid)
+		return "the last invalid message had the topic " + quote(f.Cause.Invalid)
 	case f.Cause.Preceding != "":
-		return "the last recorded message before that had the topic " + quote(f.Cause.Preceding) + ", and may have had a wrong length"
+		return "the last recorded message before that had the topic " + quote(f.Cause.Preceding) + " and may have had the wrong length"
 	case f.IsAboutMessages() && f.Topic != "":
 		return "the last topic was " + quote(f.Topic)
 	case f.Trouble == HasAlarm || f.Trouble == MatchesRule:
@@ -120,7 +120,7 @@ func (f *Finding) Particulars() string {
 	case f.Trouble == IsStalled && !f.FallsBehind():
 		return phrase.Plural(int(f.Count), "message is", "messages are") + " not acknowledged"
 	case f.User != "" && !strings.Contains(f.Cause.Text, f.Detail):
-		return "it gave the user name " + quote(f.User) + ": " + f.Detail
+		return "the client sent the user name " + quote(f.User) + ": " + f.Detail
 	case f.GatewayDown && f.Detectors > 0:
 		return phrase.Count(f.Detectors, "detector") + " cannot report"
 	}
@@ -151,7 +151,7 @@ func (f *Finding) Title(devices int) string {
 	case f.Trouble == CannotSubscribe:
 		return "cannot subscribe"
 	case f.Trouble == IsUnstable:
-		return choose("is", "are") + " disconnected often"
+		return choose("disconnects", "disconnect") + " frequently"
 	case f.Trouble == LosesMessages:
 		return choose("has", "have") + " lost messages"
 	case f.IsDenial():

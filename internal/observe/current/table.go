@@ -171,10 +171,10 @@ func (t *Table) Find(wanted ...Selection) []Found {
 	isOverrun := t.inbox.isOverrun()
 	for i := range all {
 		if isOverrun {
-			all[i].Incomplete = "all devices together send more messages than the broker reads for values, so a value may be old"
+			all[i].Incomplete = "devices are sending more messages in total than the broker can scan for values, so a value may be stale"
 		}
 		if all[i].Values == nil && time.Since(t.full) < reportedFor {
-			all[i].Incomplete = "the memory for current values is full, so its values may be missing"
+			all[i].Incomplete = "the memory for current values is full, so this device's values may be missing"
 		}
 	}
 	return all
@@ -190,9 +190,9 @@ func (t *Table) findTopic(name string, found *Found) {
 func (s *sender) incomplete() string {
 	switch {
 	case s.evicted:
-		return "the memory for current values is full, so its oldest values may be missing"
+		return "the memory for current values is full, so this device's oldest values may be missing"
 	case time.Since(time.Unix(s.thinned, 0)) < reportedFor:
-		return "it has sent more messages than the broker reads for values, so a value may be old"
+		return "the device sent more messages than the broker can scan for values, so a value may be stale"
 	}
 	return ""
 }
@@ -250,9 +250,9 @@ func (t *Table) Doubt() string {
 	defer t.mu.Unlock()
 	switch {
 	case time.Since(t.lostAlarm) < reportedFor:
-		return "there are more alarms than the memory for current values holds"
+		return "there are more alarms than fit in the memory for current values"
 	case t.inbox.missesDetectors():
-		return "detectors send more messages than the broker reads for values, so an alarm may be missing"
+		return "detectors are sending more messages than the broker can scan for values, so an alarm may be missing"
 	}
 	return ""
 }

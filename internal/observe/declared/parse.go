@@ -31,9 +31,9 @@ const (
 )
 
 var (
-	errTooLarge  = fmt.Errorf("it has over %d KiB, or over %d components", maxDeclaration>>10, maxComponents)
-	errNoObject  = errors.New("it is no JSON object")
-	errMigration = errors.New("the declaration moves to another topic")
+	errTooLarge  = fmt.Errorf("the message exceeds %d KiB or %d components", maxDeclaration>>10, maxComponents)
+	errNoObject  = errors.New("the payload is not a JSON object")
+	errMigration = errors.New("the discovery message is moving to another topic")
 )
 
 // IsTopic reports whether a topic has the form PREFIX/COMPONENT/[NODE/]OBJECT/config.

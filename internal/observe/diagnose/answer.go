@@ -17,16 +17,16 @@ import (
 
 // Delivery says whether a client gets the messages of a topic.
 type Delivery struct {
-	Gets    string           `json:"gets" doc:"yes: the last one has left the broker, and no recent loss is known; some: it does not get all of them; no: it gets none; unknown: the broker cannot tell."`
-	Reasons []DeliveryReason `json:"reasons" doc:"Why, the most likely cause first."`
+	Gets    string           `json:"gets" doc:"yes: the last message was sent and no recent loss is known; some: the client misses some messages; no: it receives no messages; unknown: the broker cannot tell."`
+	Reasons []DeliveryReason `json:"reasons" doc:"The reasons, most likely first."`
 }
 
 // DeliveryReason is a reason why a client gets messages, or not.
 type DeliveryReason struct {
-	Reason string    `json:"reason" doc:"A short name, such as same identifier, session ended, no subscription, similar topic, not permitted, too early, publisher refused, queue full, nothing published or delivered. docs/tasks/wire.md lists all."`
+	Reason string    `json:"reason" doc:"A short name, such as same identifier, session ended, no subscription, similar topic, not permitted, too early, publisher refused, queue full, nothing published or delivered. docs/tasks/wire.md has the full list."`
 	Text   string    `json:"text"`
 	Hint   string    `json:"hint,omitempty" doc:"What to change, or where to look next."`
-	Count  int       `json:"count,omitempty" doc:"Messages or connections, of those that the broker remembers."`
+	Count  int       `json:"count,omitempty" doc:"Number of messages or connections, as far as the broker has records."`
 	Last   time.Time `json:"last,omitzero" doc:"When it last happened."`
 
 	verdict Verdict

@@ -25,8 +25,8 @@ func (x *inquiry) resolveUser() {
 	x.subscriber = pastOf(x.Client, x.Facts)
 	x.session, x.hasSession = x.b.Session(x.Client)
 	x.Add(remark, DeliveryReason{
-		Reason: "user", Text: "this answer is about " + quote(x.Client) + ", the last client identifier of that user",
-		Hint: "ask with that identifier to learn about its messages and subscriptions",
+		Reason: "user", Text: "this result is for " + quote(x.Client) + ", that user's most recent client ID",
+		Hint: "use that client ID to check its messages and subscriptions",
 	})
 }
 
@@ -37,8 +37,8 @@ func (x *inquiry) presence() {
 	switch end := h.last().end; {
 	case x.session.Connected:
 		x.Add(Unknown, DeliveryReason{
-			Reason: "connected", Text: "it is online, from " + host(x.session.Address), Last: x.session.Since,
-			Hint: "name a topic to learn whether it gets its messages",
+			Reason: "connected", Text: "the client is connected from " + host(x.session.Address), Last: x.session.Since,
+			Hint: "specify a topic to check whether the client receives its messages",
 		})
 		if !x.has("unstable") {
 			x.disconnectedBefore()

@@ -24,9 +24,9 @@ func TestQuestionWithoutTopic(t *testing.T) {
 		connected bool
 		want      string
 	}{
-		{Facts{}, true, "it is online"},
-		{Facts{Failures: refused("x", "Lamp", cause.BadLogin)}, false, `as the user "Lamp": wrong user name or password`},
-		{Facts{Failures: refused("", "", cause.NotTLS)}, false, "may be other devices: from 192.0.2.1"},
+		{Facts{}, true, "the client is connected"},
+		{Facts{Failures: refused("x", "Lamp", cause.BadLogin)}, false, `as user "Lamp": wrong user name or password`},
+		{Facts{Failures: refused("", "", cause.NotTLS)}, false, "may be from other devices: from 192.0.2.1"},
 		{Facts{Failures: refused("lamp", "other", cause.IdentifierInUse)}, true, "a second device cannot connect from 192.0.2.1"},
 		{Facts{Findings: []judge.Finding{denied}}, true, `denied: 2 messages; the last topic was "a"`},
 		{Facts{Findings: []judge.Finding{{Trouble: judge.CannotSubscribe, Topic: "a/#/#"}}}, true, `refused the subscription to a/#/#`},

@@ -42,10 +42,10 @@ func (x *inquiry) sharedIdentifier(h *clientPast, who string) {
 	next := h.connections[i+1]
 	r := DeliveryReason{
 		Reason: "same identifier", Count: len(ends), Last: last.At,
-		Text: fmt.Sprintf("%s %s has lost its connection %s to another connection with the same identifier; "+
-			"the last time, %s took over from %s",
+		Text: fmt.Sprintf("%s %s was replaced %s by another connection with the same client ID; "+
+			"most recently, %s took over from %s",
 			who, h.id, atLeast(h.lacksEnds(since), times(len(ends))), host(next.begin.Address), host(last.Address)),
-		Hint: "give each program its own client identifier",
+		Hint: "give each client its own client ID",
 	}
 	gap := time.Duration(math.MaxInt64)
 	if len(ends) > 1 {
@@ -55,7 +55,7 @@ func (x *inquiry) sharedIdentifier(h *clientPast, who string) {
 	arrive := len(x.subs.Matching) > 0 && x.lastMessage().At.After(next.begin.At) &&
 		(h != x.subscriber || !slices.ContainsFunc(x.messages, x.missedBetweenConnections))
 	if !x.areTwoPrograms(old, next) && gap > quickTakeovers && (gap > takeoverGap || arrive) {
-		r.Hint = "usual cause: a device has come back and replaced its own old connection; if there are two programs, " + r.Hint
+		r.Hint = "usual cause: a device reconnected and replaced its own old connection; if there are two clients, " + r.Hint
 		x.Add(remark, r)
 		return
 	}
@@ -90,7 +90,7 @@ func (x *inquiry) areTwoPrograms(old, next connection) bool {
 
 // cannotConnect adds a reason if the broker has refused or disconnected the subscriber.
 func (x *inquiry) cannotConnect() {
-	if r, ok := x.refusedConnection(x.subscriber, "it"); ok {
+	if r, ok := x.refusedConnection(x.subscriber, "the client"); ok {
 		r.Reason = "connection refused"
 		x.Add(No, r)
 		return
@@ -102,7 +102,7 @@ func (x *inquiry) cannotConnect() {
 	}
 	x.refusedAtItsHost(end)
 	if isEndedByBroker(end) {
-		x.Add(No, endedByBroker(x.subscriber, "disconnected", "it"))
+		x.Add(No, endedByBroker(x.subscriber, "disconnected", "the client"))
 	}
 }
 
@@ -113,7 +113,7 @@ func endedByBroker(h *clientPast, reason, who string) DeliveryReason {
 	end := all[len(all)-1]
 	r := DeliveryReason{
 		Reason: reason, Hint: cmp.Or(h.guessAt(end), endHint(end.Code)), Count: len(all), Last: end.At,
-		Text: fmt.Sprintf("the broker has disconnected %s %s; the last reason was %s",
+		Text: fmt.Sprintf("the broker disconnected %s %s; the last reason was %s",
 			who, atLeast(h.lacksEnds(time.Time{}), times(len(all))), codeAndText(end.Code, end.Text)),
 	}
 	if name := cmp.Or(h.causeOf(end).Invalid, h.causeOf(end).Preceding); name != "" {
@@ -126,15 +126,15 @@ func endedByBroker(h *clientPast, reason, who string) DeliveryReason {
 func endHint(code packet.Reason) string {
 	switch code {
 	case packet.BadUserNameOrPassword, packet.NotAuthorized, packet.BadAuthenticationMethod:
-		return "correct the login in the client, or the user in the broker"
+		return "fix the client's credentials, or the user on the broker"
 	case packet.TopicNameInvalid:
-		return "publish to a topic name without + and #, which only subscribers can use"
+		return "publish to a topic name without + or #; wildcards are only for subscriptions"
 	case packet.PacketTooLarge:
 		return "send smaller messages, or raise limits.max_packet_size"
 	case packet.MalformedPacket, packet.ProtocolError, packet.TopicFilterInvalid:
-		return "correct the client; `myelin ctl tap --fields` shows its packets"
+		return "fix the client; `myelin ctl tap --fields` shows its packets"
 	}
-	return "the broker's log has the details"
+	return "see the broker log for details"
 }
 
 // addNoSession adds the reason for a name that has no session. If the name is the address of clients, the missing
@@ -162,26 +162,26 @@ func (x *inquiry) addNoSession() {
 			refused = add(refused, e.ClientID, e.Address)
 		}
 	}
-	text := "the latest client identifiers from that address are " + strings.Join(connected, ", ")
+	text := "the most recent client IDs from that address are " + strings.Join(connected, ", ")
 	if len(refused) > 0 {
-		text += "; the broker has refused " + strings.Join(refused, ", ") + " from there"
+		text += "; the broker refused " + strings.Join(refused, ", ") + " from there"
 	}
-	x.Add(Unknown, DeliveryReason{Reason: "address", Text: text, Hint: "ask again with one of these identifiers"})
+	x.Add(Unknown, DeliveryReason{Reason: "address", Text: text, Hint: "try again with one of these client IDs"})
 }
 
 // noSession describes a subscriber that has no session.
 func (x *inquiry) noSession() DeliveryReason {
-	r := DeliveryReason{Reason: "no session", Text: "no client with this identifier is online, and none has left a session"}
+	r := DeliveryReason{Reason: "no session", Text: "no client with this ID is online or has a stored session"}
 	if end := x.subscriber.last().end; end != nil {
 		r.Text += "; its last connection " + howEnded(end) + x.noRequest()
-		r.Hint = "a client gets messages only while it is online, or has a persistent session"
+		r.Hint = "a client receives messages only while it is online or has a persistent session"
 		r.Last = end.At
 	} else if !x.has("connection refused") {
 		r.Text += "; " + x.neverSeen(x.Client)
-		r.Hint = "check the address of the broker in the client, the firewall, and that the broker does not listen on 127.0.0.1 alone; " +
-			"`myelin ctl client list` lists the identifiers"
+		r.Hint = "check the client's broker address, the firewall, and that the broker does not listen only on 127.0.0.1; " +
+			"`myelin ctl client list` shows the client IDs"
 		if x.mixUp(x.Client) != "" {
-			r.Hint = "if you mean that client, ask again with its identifier; otherwise " + r.Hint
+			r.Hint = "if you mean that client, try again with its client ID; otherwise " + r.Hint
 		}
 	}
 	return r
@@ -195,7 +195,7 @@ func (x *inquiry) neverSeen(id string) string {
 		return text + ", but " + other
 	}
 	if failures := x.namelessFailures(); failures != "" {
-		text += "; these connections ended before they named their clients, and may be other devices: " + failures
+		text += "; these connections closed before sending a client ID and may be from other devices: " + failures
 	}
 	return text
 }
@@ -208,7 +208,7 @@ func (x *inquiry) mixUp(id string) string {
 		}
 	}
 	if login := x.lastLogin(id); !login.At.IsZero() {
-		return "a user of that name has, with the client identifier " + quote(login.ClientID)
+		return "a user of that name has, with client ID " + quote(login.ClientID)
 	}
 	var clause string
 	var connected time.Time
@@ -220,7 +220,7 @@ func (x *inquiry) mixUp(id string) string {
 	}
 	for _, e := range x.Failures {
 		if e.Refused && e.ClientID != "" && cause.Host(e.Address) == id && e.At.After(connected) {
-			return "the broker has refused " + quote(e.ClientID) + " from that address"
+			return "the broker refused " + quote(e.ClientID) + " from that address"
 		}
 	}
 	return clause
@@ -234,7 +234,7 @@ func otherName(a *broker.Activity, name string) string {
 	case cause.Host(a.Address) == name:
 		return "from that address"
 	case strings.Contains("/"+a.Topic+"/", "/"+name+"/"):
-		return "with that name in the topic of its will"
+		return "with that name in its will topic"
 	}
 	return ""
 }
@@ -262,7 +262,7 @@ func (x *inquiry) sessionEnded(existed time.Time, lost string) DeliveryReason {
 			r.Hint = "set a session expiry interval: without one, MQTT 5 keeps no session, even without clean start"
 		}
 	case last != nil && last.At.Add(seconds(last.Expiry)).Before(until):
-		r.Text = fmt.Sprintf("its session expired, because it was offline for more than %v", seconds(last.Expiry))
+		r.Text = fmt.Sprintf("its session expired because it was offline for more than %v", seconds(last.Expiry))
 		r.Hint = "use a longer session expiry interval"
 		r.Last = last.At.Add(seconds(last.Expiry))
 	case next != nil && (next.Replaced || (last != nil && next.CleanStart)):
@@ -270,8 +270,8 @@ func (x *inquiry) sessionEnded(existed time.Time, lost string) DeliveryReason {
 		r.Text = "it connected from " + host(next.Address) + " with clean start, which discarded its session"
 		r.Hint = "always connect without clean start (clean session)"
 	default:
-		r.Text = "its session has ended, and the broker does not remember why"
-		r.Hint = "look for the client in the broker's log"
+		r.Text = "its session ended, and the broker has no record of why"
+		r.Hint = "search the broker log for the client"
 	}
 	r.Text = lost + ": " + r.Text
 	return r
@@ -283,7 +283,7 @@ func (x *inquiry) disconnectedBefore() {
 	if len(ends) == 0 {
 		return
 	}
-	r := endedByBroker(x.subscriber, "disconnected", "it")
+	r := endedByBroker(x.subscriber, "disconnected", "the client")
 	r.Text += "; it is online again"
 	if len(ends) == 1 {
 		x.Add(remark, r)
@@ -298,7 +298,7 @@ func (x *inquiry) disconnectedBefore() {
 func (x *inquiry) reconnected() {
 	other := func(end *broker.Activity) bool { return !isEndedByBroker(end) && !isTakeover(end) }
 	if x.session.Connected {
-		x.cameBack(x.subscriber, "reconnected", "it", other)
+		x.cameBack(x.subscriber, "reconnected", "the client", other)
 	}
 	id := cmp.Or(x.Publisher, x.lastMessage().ClientID)
 	if id == "" || id == x.Client {
@@ -322,13 +322,13 @@ func (x *inquiry) cameBack(h *clientPast, reason, who string, f func(*broker.Act
 	incomplete := h.lacksEnds(since) || len(h.ends(since, anyEnd)) > len(ends)
 	r := DeliveryReason{
 		Reason: reason, Count: len(ends), Last: last.At,
-		Text: fmt.Sprintf("%s is online again, but was disconnected %s within the last hour; the last of these connections %s",
+		Text: fmt.Sprintf("%s is online again but was disconnected %s in the last hour; the last of these connections %s",
 			who, atLeast(incomplete, times(len(ends))), howEnded(last)),
 	}
 	if last.Code == packet.UnspecifiedError && h.sleeps() {
 		r.Hint = h.guessAt(last)
 	} else if last.Code == packet.UnspecifiedError {
-		r.Hint = "look at the client's network and its log; `myelin inspect` shows which side ends the connection"
+		r.Hint = "check the client's network and log; `myelin inspect` shows which side closes the connection"
 	}
 	x.Add(remark, r)
 }
@@ -338,14 +338,14 @@ func (x *inquiry) absent() {
 	waiting := x.session.Queued + x.session.Inflight
 	r := DeliveryReason{
 		Reason: "absent", Count: waiting, Last: x.session.Since,
-		Text: "the client is offline, and its queue has " + phrase.Count(waiting, "message") + " of all topics",
-		Hint: "it must connect with the same identifier and without clean start",
+		Text: "the client is offline, and its queue has " + phrase.Count(waiting, "message") + " across all topics",
+		Hint: "the client must reconnect with the same client ID and without clean start",
 	}
 	if x.session.Inflight > 0 {
-		r.Text += fmt.Sprintf("; the broker has tried to deliver %d of them, and got no acknowledgement", x.session.Inflight)
+		r.Text += fmt.Sprintf("; the broker tried to deliver %d of them but received no acknowledgement", x.session.Inflight)
 	}
 	if x.subs.highestQoS() == 0 && !x.QueuesQoS0 {
-		r.Text = "the client is offline, and messages to a subscription with QoS 0 do not wait"
+		r.Text = "the client is offline, and messages for a QoS 0 subscription are not queued"
 		r.Hint = "subscribe with QoS 1 or 2"
 	}
 	if end := x.subscriber.last().end; end != nil {
@@ -375,7 +375,7 @@ func (x *inquiry) connectionState() {
 		}
 		x.Add(v, DeliveryReason{
 			Reason: "not permitted", Hint: x.rulesHint(names[0]), lasts: true,
-			Text: "the access rules do not let the client read " + quote(names[0]) + ": " + c.Forbidden[names[0]],
+			Text: "the ACL does not allow the client to read " + quote(names[0]) + ": " + c.Forbidden[names[0]],
 		})
 	}
 	if len(x.subs.Matching) > 0 {
@@ -395,12 +395,12 @@ func (x *inquiry) backlog() {
 			v = Some
 		}
 		x.Add(v, DeliveryReason{
-			Reason: "slow", Text: phrase.Plural(waiting, "byte waits", "bytes wait") + " for the client in the broker or in its socket",
+			Reason: "slow", Text: phrase.Plural(waiting, "byte is", "bytes are") + " waiting for the client in the broker or its socket",
 			Hint: "usual cause: the client reads too slowly, or its network is slow or down; subscribe to fewer topics, " +
-				"and do not block in the function that gets the messages",
+				"and do not block in the message callback",
 		})
 	}
-	const acknowledge = "usual cause: its program is blocked, or its buffer is smaller than the message; " +
+	const acknowledge = "usual cause: the client is blocked, or its buffer is smaller than the message; " +
 		"the client must send PUBACK, or PUBREC and PUBCOMP, for each message"
 	if n := len(c.Unacknowledged); overdue {
 		x.Add(Some, DeliveryReason{
@@ -412,7 +412,7 @@ func (x *inquiry) backlog() {
 	if held {
 		x.Add(Some, DeliveryReason{
 			Reason: "waiting", Hint: acknowledge + x.windowHint(), Count: c.Queued,
-			Text: phrase.Plural(c.Queued, "message waits", "messages wait") + " until the client has acknowledged earlier ones",
+			Text: phrase.Plural(c.Queued, "message is", "messages are") + " queued until the client acknowledges earlier ones",
 		})
 	}
 }

@@ -11,7 +11,7 @@ import (
 
 func TestARefusalHasNoReasonCode(t *testing.T) {
 	for want, f := range map[string]judge.Finding{
-		`the topic of its last will is not allowed: "a/b"; no access rule allowed it`: {
+		`last will topic not allowed: "a/b"; no ACL rule allowed it`: {
 			Cause: cause.Cause{Kind: cause.WillDenied, Topic: "a/b", Rule: "no rule"},
 		},
 		"wrong user name or password (unknown user)": {

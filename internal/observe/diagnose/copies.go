@@ -123,25 +123,25 @@ func (x *inquiry) repeated(twins []broker.Activity) {
 	often := atLeast(x.partial, times(len(twins)))
 	span := m.At.Sub(twins[0].At).Round(time.Millisecond)
 	const acknowledge = "usual cause: the acknowledgement did not reach the publisher; " +
-		"publish with QoS 2 and a persistent session, or let the subscriber ignore what it knows"
+		"publish with QoS 2 and a persistent session, or have the subscriber ignore duplicates"
 	switch {
 	case len(sources) > 1:
 		r.Reason = "two sources"
-		r.Text = fmt.Sprintf("the same payload came to %s %s within %v, from %s",
+		r.Text = fmt.Sprintf("the same payload was published to %s %s within %v, from %s",
 			quote(m.Topic), often, span, strings.Join(sources, " and "))
-		r.Hint = "usual cause: two bridges or gateways carry the topic, or a program runs twice or publishes what it gets"
+		r.Hint = "usual cause: two bridges or gateways carry the topic, or a client runs twice or republishes what it receives"
 	case m.Dup && len(twins) > 1:
-		r.Text = fmt.Sprintf("%s has sent a message to %s %s, again with DUP",
+		r.Text = fmt.Sprintf("%s sent a message to %s %s, resending it with DUP",
 			sources[0], quote(m.Topic), often)
 		r.Hint = acknowledge
 	case m.Dup:
-		r.Text = fmt.Sprintf("%s has marked a message to %s as repeated (DUP); the broker knows no earlier copy for the client",
+		r.Text = fmt.Sprintf("%s marked a message to %s as a duplicate (DUP); the broker has no record of an earlier copy for the client",
 			sources[0], quote(m.Topic))
 		r.Hint = acknowledge
 	case len(twins) > 1:
-		r.Text = fmt.Sprintf("%s has published the same payload to %s %s within %v, each time as a new message",
+		r.Text = fmt.Sprintf("%s published the same payload to %s %s within %v, each time as a new message",
 			sources[0], quote(m.Topic), often, span)
-		r.Hint = "usual cause, if that is not intended: a function of its program runs twice, or publishes what it gets"
+		r.Hint = "usual cause, if unintended: a function in the publisher runs twice or republishes what it receives"
 	default:
 		return
 	}
@@ -189,9 +189,9 @@ func (x *inquiry) subscribedAgain(m *broker.Activity) {
 	last := all[len(all)-1]
 	r := DeliveryReason{
 		Reason: "subscribed again", Count: len(all), Last: last.At,
-		Text: fmt.Sprintf("each SUBSCRIBE brings the retained message of %s again, and the client has subscribed %s since it was "+
+		Text: fmt.Sprintf("each SUBSCRIBE redelivers the retained message on %s, and the client has subscribed %s since it was "+
 			"published, last to %s", quote(m.Topic), atLeast(x.subscriber.lacksRequests(m.At), times(len(all))), quote(last.Topic)),
-		Hint: "subscribe once in each session and with one filter, or with Retain Handling 1 in MQTT 5; publish commands without RETAIN",
+		Hint: "subscribe once per session with a single filter, or with Retain Handling 1 in MQTT 5; publish commands without RETAIN",
 	}
 	if live {
 		r.Text += "; it was also subscribed when the message was published"
@@ -228,9 +228,9 @@ func (x *inquiry) sentAgain() {
 	if all := x.resent(); len(all) > 0 {
 		x.Add(remark, DeliveryReason{
 			Reason: "sent again", Count: len(all), Last: all[0].At,
-			Text: fmt.Sprintf("the broker has repeated at least %s with DUP, last to %s, because a connection ended before the PUBACK",
+			Text: fmt.Sprintf("the broker resent at least %s with DUP, most recently on %s, because a connection closed before the PUBACK",
 				phrase.Count(len(all), "message"), quote(all[0].Topic)),
-			Hint: "QoS 1 allows that; the client must acknowledge before it disconnects, or both sides must use QoS 2",
+			Hint: "QoS 1 allows duplicates; the client must acknowledge before it disconnects, or both sides must use QoS 2",
 		})
 	}
 }
@@ -252,8 +252,8 @@ func (x *inquiry) separateFilters(name string) (all []string) {
 func (x *inquiry) severalSubscriptions() {
 	if all := x.separateFilters(x.lastMessage().Topic); len(x.messages) > 0 && len(all) > 1 {
 		x.Add(remark, DeliveryReason{
-			Reason: "several subscriptions", Count: len(all), Hint: "keep one of these subscriptions",
-			Text: fmt.Sprintf("a message comes up to %s, because each shared subscription gets its own copy: %s",
+			Reason: "several subscriptions", Count: len(all), Hint: "keep only one of these subscriptions",
+			Text: fmt.Sprintf("a message is delivered up to %s, because each shared subscription gets its own copy: %s",
 				times(len(all)), strings.Join(all, " and ")),
 		})
 	}
@@ -288,6 +288,6 @@ func (x *inquiry) howOften(r *DeliveryReason, m *broker.Activity) {
 		r.Count = n
 		r.Hint = ""
 	} else if exact {
-		r.Hint += ". Usual cause if the program shows it twice: it has registered two functions or filters that match"
+		r.Hint += ". Usual cause if the application shows it twice: two registered callbacks or filters match it"
 	}
 }

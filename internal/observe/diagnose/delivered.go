@@ -33,8 +33,8 @@ func (x *inquiry) subscriptionUnknownAt(at time.Time) bool {
 func (x *inquiry) delivered() (DeliveryReason, bool) {
 	r := DeliveryReason{
 		Reason: "delivered",
-		Hint: "usual cause if the program does not show it: the network loop of its library does not run, no function handles " +
-			"the message, or a buffer is too small; " + x.traceHint("the way of the next message"),
+		Hint: "usual cause if the application does not show it: the library's network loop is not running, no callback handles " +
+			"the message, or a buffer is too small; " + x.traceHint("the path of the next message"),
 	}
 	if x.verdict() == No || x.Connection == nil {
 		return r, false
@@ -46,7 +46,7 @@ func (x *inquiry) delivered() (DeliveryReason, bool) {
 	case m.Topic != "" && x.fateOf(&m) == subscribed && !(x.subs.allNoLocal() && same(m.ClientID, x.Client)):
 		r.Last = m.At
 		ok = x.unhindered(&m)
-		r.Text = fmt.Sprintf("the broker has written the last message of %s, from %s with QoS %d, to the client's connection",
+		r.Text = fmt.Sprintf("the broker wrote the last message on %s, from %s with QoS %d, to the client's connection",
 			quote(m.Topic), nameOf(m.ClientID), m.QoS)
 		x.howOften(&r, &m)
 		x.explainWill(&r, &m)
@@ -56,7 +56,7 @@ func (x *inquiry) delivered() (DeliveryReason, bool) {
 		}
 		r.Last = asked.At
 		ok = x.unhindered(&asked)
-		r.Text = fmt.Sprintf("the broker has written the retained message of %s, published at %s, to the client's connection",
+		r.Text = fmt.Sprintf("the broker wrote the retained message on %s, published at %s, to the client's connection",
 			quote(x.retained.Topic), clock(x.retained.Since))
 		kept, _ := x.retainedMessage()
 		if len(x.requestsFor(&kept)) > 0 {
@@ -91,7 +91,7 @@ func (x *inquiry) earlierDelivery() {
 	case !hadSubscribed || m.At.After(c.end.At):
 		return
 	case m.At.After(later(asked.At, c.begin.At)) && x.unhindered(&m):
-		r.Text = "the last message came while it was still online and subscribed"
+		r.Text = "the last message arrived while the client was still online and subscribed"
 		r.Last = m.At
 	case lastIsRetained && asked.At.After(c.begin.At) && x.unhindered(&asked):
 		r.Text = "the topic had its retained message when the client subscribed"
@@ -99,6 +99,6 @@ func (x *inquiry) earlierDelivery() {
 	default:
 		return
 	}
-	r.Text += ", and none has come since"
+	r.Text += ", and no message has arrived since"
 	x.Add(remark, r)
 }

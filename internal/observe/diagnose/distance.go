@@ -26,7 +26,7 @@ var slips = []struct {
 	remove func(string) string
 }{
 	{"upper and lower case differ", strings.ToLower},
-	{"one of them has a blank or an invisible character", func(s string) string {
+	{"one of them has a space or an invisible character", func(s string) string {
 		return without(s, func(r rune) bool { return unicode.IsSpace(r) || !unicode.IsPrint(r) })
 	}},
 	{"one of them has quotation marks", func(s string) string {
@@ -34,8 +34,8 @@ var slips = []struct {
 	}},
 	{"only / separates levels", strings.NewReplacer(`\`, "/", ".", "/", "%2F", "/", "%2f", "/").Replace},
 	{"one of them has - where the other has _", strings.NewReplacer("_", "-").Replace},
-	{"one of them has an additional / at its beginning or end", func(s string) string { return strings.Trim(s, "/") }},
-	{"one of them has // for /", strings.NewReplacer("//", "/").Replace},
+	{"one of them has an extra leading or trailing /", func(s string) string { return strings.Trim(s, "/") }},
+	{"one of them has // instead of /", strings.NewReplacer("//", "/").Replace},
 }
 
 func without(s string, drop func(rune) bool) string {
@@ -52,13 +52,13 @@ func distance(filter, name string) (near int, wrong string) {
 		return 2*misspelt - len(found), strings.Join(found, ", and ")
 	}
 	if name[0] == '$' && topic.Match(filter, "x"+name[1:]) {
-		return related, "wildcards at the beginning do not match topics that begin with $"
+		return related, "leading wildcards do not match topics that begin with $"
 	}
 	if i := strings.IndexAny(filter, "*+#"); i >= 0 && strings.HasPrefix(name, filter[:i]) {
 		if _, err := topic.ParseFilter(filter); filter[i] == '*' {
-			return misspelt, "* is no wildcard: + stands for one level, and # for all further ones"
+			return misspelt, "* is not a wildcard: + matches one level, and # matches all remaining levels"
 		} else if err != nil {
-			return misspelt, "+ and # must be whole levels, and # the last one"
+			return misspelt, "+ and # must each fill a whole level, and # must be last"
 		}
 	}
 	return distanceOfLevels(strings.Split(filter, "/"), strings.Split(name, "/"))
@@ -115,7 +115,7 @@ func distanceOfLevels(filter, name []string) (near int, wrong string) {
 	case nextIsLiteral && matches(f[1:], n) && len(filter) > 2:
 		return related, fmt.Sprintf("the topic lacks the level %q", f[0])
 	case slices.Equal(sortedLevels(filter), sortedLevels(name)):
-		return related + len(name), "they have the same levels in another order"
+		return related + len(name), "they have the same levels in a different order"
 	}
 	return near, wrong
 }

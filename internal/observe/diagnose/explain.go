@@ -98,13 +98,13 @@ func (x *inquiry) conclude() {
 		v := Yes
 		if len(x.messages) == 0 && x.retained.Since.Add(time.Second).Before(x.TopicsSince) { // Since is rounded down
 			v = Unknown
-			r.Text += "; the broker remembers no messages from before " + clock(x.TopicsSince)
+			r.Text += "; the broker has no record of messages from before " + clock(x.TopicsSince)
 		}
 		if end := x.interruption(); end != nil {
 			v = Unknown
 			r.Text += fmt.Sprintf("; at %s a connection of %s %s, and the broker cannot tell whether messages were lost then",
 				clock(end.At), end.ClientID, howEnded(end))
-			r.Hint = "publish and subscribe with QoS 1 and persistent sessions, so that messages outlast a connection"
+			r.Hint = "publish and subscribe with QoS 1 and persistent sessions, so that messages survive a disconnect"
 		}
 		x.markResolved(r.Last)
 		x.Add(v, r)
@@ -115,9 +115,9 @@ func (x *inquiry) conclude() {
 		return
 	}
 	s := x.subs.Matching[0]
-	text := fmt.Sprintf("it is online, and subscribes to %s with QoS %d", quote(s.Filter), s.Options.QoS())
+	text := fmt.Sprintf("the client is online and subscribed to %s with QoS %d", quote(s.Filter), s.Options.QoS())
 	if x.subs.allNoLocal() {
-		text += ", without its own messages (No Local)"
+		text += ", excluding its own messages (No Local)"
 	}
 	x.Add(remark, DeliveryReason{Reason: "subscribed", Text: text})
 }
@@ -145,7 +145,7 @@ func (x *inquiry) silentNodes() {
 	}
 	r := DeliveryReason{
 		Reason: "node silent", Hint: "`myelin ctl cluster list` shows the state of the nodes",
-		Text: "this answer lacks what has happened at " + strings.Join(x.Silent, ", ") + ", which did not answer",
+		Text: "this result omits events on " + strings.Join(x.Silent, ", ") + ", which did not respond",
 	}
 	absence := func(r DeliveryReason) bool {
 		return slices.Contains([]string{"no session", "publisher absent", "nothing published", "not confirmed"}, r.Reason)

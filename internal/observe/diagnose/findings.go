@@ -15,7 +15,7 @@ import (
 
 // This file asks package judge about the other parties of a question: the publisher, and clients at the same address.
 
-const ownIdentifiers = "give each device a client identifier of its own"
+const ownIdentifiers = "give each device its own client ID"
 
 // findings evaluates the connection failures since the given time, and returns the findings, latest first. It considers
 // only the failures for which match returns true.
@@ -75,7 +75,7 @@ func (x *inquiry) refusedConnection(h *clientPast, who string) (DeliveryReason, 
 func describeRefusal(f *judge.Finding, who string) DeliveryReason {
 	from := host(f.Address)
 	if f.User != "" {
-		from += ", as the user " + quote(f.User)
+		from += " as user " + quote(f.User)
 	}
 	r := DeliveryReason{
 		Text: fmt.Sprintf("%s cannot connect from %s: %s", who, from, f.Words().Seen),
@@ -105,7 +105,7 @@ func (x *inquiry) identifierInUse() {
 		}
 		r := describeRefusal(&f, "a second device")
 		r.Reason = "identifier in use"
-		r.Text += "; the other reasons are about the device that has the identifier"
+		r.Text += "; the other reasons apply to the device that holds the client ID"
 		r.leads = x.now.Sub(f.Last) <= judge.RefusalLasts
 		x.Add(remark, r)
 		return
@@ -150,7 +150,7 @@ func (x *inquiry) displacement(h *clientPast, who string) bool {
 func (x *inquiry) refusedAtItsHost(end *broker.Activity) {
 	refusals := x.findings(x.now.Add(-recently), func(e *recent.Ending) bool { return e.Refused })
 	if f := judge.RefusedAt(refusals, end.Address, end.At); f != nil {
-		r := describeRefusal(f, "it is offline, and a client at its last address")
+		r := describeRefusal(f, "the device is offline, and a client at its last address")
 		r.Reason = "connection refused"
 		x.Add(No, r)
 	}

@@ -67,4 +67,4 @@ func (x *inquiry) publisherEnd(h *clientPast) {
 	x.Add(Unknown, r) // the broker does not know the topic of that PUBLISH
 }
 
-const exitsEarly = "usual cause: its program exits too early; wait for the CONNACK, and run the network loop until the message has left"
+const exitsEarly = "usual cause: the client exits too early; wait for the CONNACK and run the network loop until the message is sent"

@@ -72,7 +72,7 @@ func joinReasons(f *judge.Finding, own, other DeliveryReason) DeliveryReason {
 
 // describeFinding returns the reason for a finding, and what the finding says about the client's messages.
 func (x *inquiry) describeFinding(f *judge.Finding) (Verdict, DeliveryReason) {
-	const askAgain = "ask again with that topic"
+	const askAgain = "try again with that topic"
 	words := f.Words()
 	r := DeliveryReason{
 		Reason: f.Reason(), Text: strings.TrimSuffix(words.Seen+"; "+f.Particulars(), "; "), Hint: words.Guess(), Count: int(f.Count),

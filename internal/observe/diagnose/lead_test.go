@@ -11,7 +11,7 @@ import (
 func TestASubscriberThatFallsBehindIsNotCalledBlocked(t *testing.T) {
 	f := judge.Finding{Trouble: judge.IsStalled, Count: 20, Waiting: 900, WaitingFor: 3 * time.Minute, DefaultWindow: 20}
 	_, own := new(inquiry).describeFinding(&f)
-	got := joinReasons(&f, own, DeliveryReason{Reason: "unacknowledged", Hint: "its program is blocked"})
+	got := joinReasons(&f, own, DeliveryReason{Reason: "unacknowledged", Hint: "the client is blocked"})
 	if !strings.Contains(got.Text, "900 messages are waiting") || !strings.Contains(got.Hint, "limits.default_inflight") {
 		t.Errorf("got %+v, want the backlog, and a hint that names limits.default_inflight", got)
 	}

@@ -77,13 +77,13 @@ func (x *inquiry) missedQoS0() {
 	m := all[len(all)-1]
 	r := DeliveryReason{
 		Reason: "qos 0", Count: len(all), Last: m.At,
-		Text: "it has missed " + atLeast(x.partial, phrase.Count(len(all), "message")) + " while it was offline, because ",
+		Text: "the client missed " + atLeast(x.partial, phrase.Count(len(all), "message")) + " while it was offline, because ",
 		Hint: "publish and subscribe with QoS 1 or 2, or set queue.qos0",
 	}
 	if m.QoS == 0 {
-		r.Text += nameOf(m.ClientID) + " publishes with QoS 0, and such messages do not wait"
+		r.Text += nameOf(m.ClientID) + " publishes with QoS 0, and QoS 0 messages are not queued"
 	} else {
-		r.Text += "it subscribes with QoS 0, and then messages do not wait"
+		r.Text += "it subscribes with QoS 0, so messages are not queued"
 	}
 	x.Add(v, r)
 }
@@ -96,7 +96,7 @@ func (x *inquiry) missedBeforeSubscription() {
 		return x.missed(func(m *broker.Activity) bool { return x.fateOf(m) == want })
 	}
 	between := func(all []broker.Activity) string {
-		return "it has missed " + atLeast(x.partial, phrase.Count(len(all), "message")) + " between two subscriptions"
+		return "the client missed " + atLeast(x.partial, phrase.Count(len(all), "message")) + " between two subscriptions"
 	}
 	if all, v := missed(afterSession); len(all) > 0 {
 		m := &all[len(all)-1]
@@ -137,8 +137,8 @@ func (x *inquiry) missedRetained() {
 	if idleSinceResume && x.Connection != nil && (x.Connection.Sent == 0 || !x.wasAway(later(last, x.retained.Since))) {
 		x.doubtful = true
 		x.Add(Unknown, DeliveryReason{
-			Reason: "session resumed", Last: begin.At, Hint: "subscribe after each connection, also if the session is present",
-			Text: "it has resumed its session without a SUBSCRIBE, so it has not got the retained message again",
+			Reason: "session resumed", Last: begin.At, Hint: "subscribe after every connect, even if the session is present",
+			Text: "the client resumed its session without a SUBSCRIBE, so it did not receive the retained message again",
 		})
 		return
 	}
@@ -150,8 +150,8 @@ func (x *inquiry) missedRetained() {
 		x.Add(Some, DeliveryReason{
 			Reason: "too early", lasts: true, Count: len(all) - 1, Last: all[len(all)-2].At,
 			Text: atLeast(x.partial, phrase.Count(len(all), "message")) +
-				" came with RETAIN before the client subscribed, and a topic retains only the last one",
-			Hint: "to get all, subscribe beforehand with QoS 1 and a persistent session",
+				" arrived with RETAIN before the client subscribed, and a topic retains only the last one",
+			Hint: "to receive them all, subscribe beforehand with QoS 1 and a persistent session",
 		})
 	}
 }
@@ -174,14 +174,14 @@ func (x *inquiry) tooEarly(m broker.Activity, n int, subscribed time.Time) Deliv
 	}
 	r := DeliveryReason{
 		Reason: "too early", Count: n, Last: m.At,
-		Text: fmt.Sprintf("a message came %v before the client subscribed, ", gap.Round(time.Microsecond)),
-		Hint: "subscribe first, and wait for the SUBACK; or publish with RETAIN",
+		Text: fmt.Sprintf("a message arrived %v before the client subscribed, ", gap.Round(time.Microsecond)),
+		Hint: "subscribe first and wait for the SUBACK, or publish with RETAIN",
 	}
 	if m.ClientID != "" {
 		r.Text = "from " + m.ClientID + ", " + r.Text
 	}
 	if begin := x.subscriber.last().begin; begin != nil && !begin.CleanStart && !begin.Resumed && m.At.Before(begin.At) {
-		r.Hint = "it asked to resume a session, but its identifier had none, so give it the same identifier at each start; " + r.Hint
+		r.Hint = "the client tried to resume a session, but none existed for its ID, so use the same client ID every time; " + r.Hint
 	}
 	switch {
 	case !m.Retain:
@@ -189,17 +189,17 @@ func (x *inquiry) tooEarly(m broker.Activity, n int, subscribed time.Time) Deliv
 		old := x.retained
 		isOlder := old != nil && same(m.Topic, old.Topic) && old.Since.Before(m.At)
 		if isOlder && x.subs.bringRetained() && !x.lastMessage().Retain {
-			r.Text += "; the topic still retains an older message, from " + clock(old.Since) + ", which new subscribers get instead"
-			r.Hint = "publish all messages of the topic with RETAIN, or clear the retained message"
+			r.Text += "; the topic still retains an older message, from " + clock(old.Since) + ", which new subscribers receive instead"
+			r.Hint = "publish all messages on the topic with RETAIN, or clear the retained message"
 		}
 	case m.Empty:
 		r.Text += "with RETAIN and an empty payload, which only deletes a retained message"
 		r.Hint = "publish a retained message with a payload"
 	case x.retained == nil:
 		r.Text += "with RETAIN, but it is not retained now"
-		r.Hint = "usual cause: it has expired or was deleted, or the settings under retain do not let the broker keep it"
+		r.Hint = "usual cause: the message expired or was deleted, or the retain settings do not let the broker keep it"
 	case x.subs.allShared():
-		r.Text += "and is retained, but a shared subscription gets no retained messages"
+		r.Text += "and is retained, but a shared subscription receives no retained messages"
 		r.Hint = "subscribe without $share"
 	default:
 		r.Text += "and is retained, but the subscription asks for no retained messages"
@@ -212,17 +212,17 @@ func (x *inquiry) tooEarly(m broker.Activity, n int, subscribed time.Time) Deliv
 func (x *inquiry) lossHint(why broker.DropReason) string {
 	switch why {
 	case broker.DropQueueFull:
-		return "the client must come back sooner or read faster; or raise queue.max_messages or queue.max_bytes" + x.windowHint()
+		return "the client must reconnect sooner or read faster; or raise queue.max_messages or queue.max_bytes" + x.windowHint()
 	case broker.DropRefused:
-		return "usual cause: a queue or the disk is full; raise queue.max_messages or queue.max_bytes, or make room"
+		return "usual cause: a queue or the disk is full; raise queue.max_messages or queue.max_bytes, or free up space"
 	case broker.DropSlow:
-		return "usual cause: the client or its network is too slow; with QoS 1, messages wait"
+		return "usual cause: the client or its network is too slow; with QoS 1, messages are queued"
 	case broker.DropExpired:
 		return "usual cause: the publisher sets a short message expiry interval"
 	case broker.DropTooLarge:
-		return "send smaller messages; or raise the Maximum Packet Size of its CONNECT, or limits.memory if the client was absent"
+		return "send smaller messages; or raise the Maximum Packet Size of its CONNECT, or limits.memory if the client was offline"
 	case broker.DropDenied:
-		return "usual cause: the access rules have changed since it subscribed"
+		return "usual cause: the ACL has changed since the client subscribed"
 	case broker.DropSessionEnded:
 		return "always connect without clean start (clean session), before the session expires"
 	}
@@ -259,7 +259,7 @@ func (x *inquiry) losses() {
 func (x *inquiry) unnamedLoss(l *broker.Loss) DeliveryReason {
 	return DeliveryReason{
 		Reason: l.Why.String(), Hint: x.lossHint(l.Why), Count: int(l.Messages), Last: l.Last,
-		Text: fmt.Sprintf("%s has lost at least %s (%s); the broker does not remember the topic of each",
+		Text: fmt.Sprintf("%s lost at least %s (%s); the broker has no record of each message's topic",
 			l.ClientID, phrase.Count(l.Messages, "message"), l.Why),
 	}
 }

@@ -197,9 +197,9 @@ func isEndedByBroker(end *broker.Activity) bool {
 func howEnded(end *broker.Activity) string {
 	switch end.Code {
 	case packet.Success:
-		return "ended with its DISCONNECT"
+		return "ended with a DISCONNECT"
 	case packet.UnspecifiedError:
-		return "broke (" + end.Text + ")"
+		return "dropped (" + end.Text + ")"
 	}
 	return "ended with " + codeAndText(end.Code, end.Text)
 }

@@ -42,7 +42,7 @@ func (f *Facts) Refusals(publisher string) (all []DeliveryReason) {
 		last := lost[0]
 		r := DeliveryReason{
 			Reason: "publisher refused", Count: len(lost), Last: last.At,
-			Text: fmt.Sprintf("the broker has refused %s from %s: %s",
+			Text: fmt.Sprintf("the broker refused %s from %s: %s",
 				atLeast(f.lacksLosses(), phrase.Count(len(lost), "message")), firstAndOthers(from, "client", f.lacksLosses()), last.Why),
 		}
 		r.Hint = refusalHint(pastOf(last.ClientID, f), last.Why, last.Topic, last.At)
@@ -58,12 +58,12 @@ func refusalHint(publisher *clientPast, why broker.DropReason, name string, at t
 		if failure := publisher.accessFailure(at); failure != "" {
 			return failure
 		}
-		return "usual cause: a queue or the disk is full, or the login service has failed; the broker's log says which"
+		return "usual cause: a queue or the disk is full, or the auth service has failed; see the broker log"
 	case broker.DropDenied:
-		return "an MQTT 3 client is not told; `myelin ctl user explain publish " + phrase.ShellWord(cmp.Or(name, "TOPIC")) +
-			publisher.flags() + "` shows the access rules"
+		return "MQTT 3 clients are not notified; `myelin ctl user explain publish " + phrase.ShellWord(cmp.Or(name, "TOPIC")) +
+			publisher.flags() + "` shows the ACL rules"
 	}
-	return "the broker's log names the limit"
+	return "the broker log shows which limit was exceeded"
 }
 
 // accessFailure returns why the broker could not check the client's access at the given time, or "".
@@ -131,7 +131,7 @@ func (x *inquiry) publisher() {
 	if len(h.connections) == 0 && !session.Connected && !published {
 		x.Add(No, DeliveryReason{
 			Reason: "publisher absent", Text: "the publisher " + id + " is offline; " + x.neverSeen(id),
-			Hint: "check the address and the port of the broker in the publisher; `myelin ctl client list` lists the identifiers",
+			Hint: "check the publisher's broker address and port; `myelin ctl client list` shows the client IDs",
 		})
 	}
 }
@@ -168,10 +168,10 @@ func (x *inquiry) wills() {
 			x.endedWill(all[n], nil)
 			return
 		}
-		r := DeliveryReason{Reason: "will pending", Text: quote(a.Topic) + " has the will of " + a.ClientID + ", which is still online"}
-		r.Hint = "without a keep alive, the broker does not notice that a device is gone; set one"
+		r := DeliveryReason{Reason: "will pending", Text: quote(a.Topic) + " is the will topic of " + a.ClientID + ", which is online"}
+		r.Hint = "without a keep-alive, the broker does not notice that a device is gone; set one"
 		if a.KeepAlive > 0 {
-			r.Hint = fmt.Sprintf("the broker publishes it when the client has been silent for %v, one and a half times its keep alive",
+			r.Hint = fmt.Sprintf("the broker publishes the will once the client has been silent for %v (1.5 times its keep-alive)",
 				seconds(uint32(a.KeepAlive))*3/2)
 		}
 		if len(x.messages) == 0 && x.retained == nil {
@@ -190,14 +190,14 @@ func (x *inquiry) endedWill(c connection, next *broker.Activity) {
 	delay := seconds(min(c.begin.WillDelay, c.end.Expiry))
 	switch due := c.end.At.Add(delay); {
 	case c.end.Code == packet.Success: // [MQTT-3.14.4-3]
-		r.Text += " was not published, because the client has sent a DISCONNECT"
-		r.Hint = "a will is for connections that break; publish the message before the DISCONNECT, or use its code 0x04 in MQTT 5"
+		r.Text += " was not published because the client sent a DISCONNECT"
+		r.Hint = "a will is for unexpected disconnects; publish the message before the DISCONNECT, or use reason code 0x04 in MQTT 5"
 	case next != nil && next.Resumed && next.At.Before(due): // [MQTT-3.1.3-9]
-		r.Text += fmt.Sprintf(" was not published, because the client came back within its will delay of %v", delay)
+		r.Text += fmt.Sprintf(" was not published because the client reconnected within its will delay of %v", delay)
 		r.Hint = "use a shorter will delay"
 	case next == nil && due.After(x.now):
 		r.Reason = "will pending"
-		r.Text += " waits for its will delay, until " + clock(due)
+		r.Text += " is held by its will delay until " + clock(due)
 		r.Hint = "use a shorter will delay"
 	default:
 		return
@@ -225,9 +225,9 @@ func (x *inquiry) retainedWill() {
 	}
 	x.Add(remark, DeliveryReason{
 		Reason: "will retained", Last: m.At, leads: x.verdict() > No,
-		Text: fmt.Sprintf("the retained message of %s is the will of %s, which has been online again since %s and has not replaced it",
+		Text: fmt.Sprintf("the retained message on %s is the will of %s, which has been online again since %s and has not replaced it",
 			quote(m.Topic), m.ClientID, clock(h.holder().Admitted)),
-		Hint: `let the device publish a retained message, such as "online", to that topic each time it connects`,
+		Hint: `have the device publish a retained message, such as "online", to that topic each time it connects`,
 	})
 }
 
@@ -242,8 +242,8 @@ func (x *inquiry) explainWill(r *DeliveryReason, m *broker.Activity) {
 	for _, a := range slices.Backward(x.Activities) {
 		between := a.At.After(old.begin.At) && a.At.Before(m.At)
 		if a.Kind == broker.ClientConnected && a.Topic == m.Topic && between && pastOf(a.ClientID, x.Facts).last().end == nil {
-			r.Text += ", and came after " + a.ClientID + " had connected with a will for the same topic; that one is still online"
-			r.Hint = "if both are one device, give it a fixed client identifier: its new connection then ends the old one at once"
+			r.Text += " and arrived after " + a.ClientID + " had connected with a will for the same topic; that client is still online"
+			r.Hint = "if both are one device, give it a fixed client ID, so that a new connection replaces the old one immediately"
 			return
 		}
 	}
@@ -295,7 +295,7 @@ func (x *inquiry) similarTopic() {
 	}
 	r := DeliveryReason{
 		Reason: "similar topic", Last: m.At, Hint: spellAlike,
-		Text: fmt.Sprintf("the client waits for %s, but %s publishes to %s: %s",
+		Text: fmt.Sprintf("the client expects %s, but %s publishes to %s: %s",
 			quote(x.Topic), cmp.Or(m.ClientID, "a client"), quote(m.Topic), wrong),
 	}
 	if unused && !x.forgetsTopics() {
@@ -314,42 +314,42 @@ func (x *inquiry) forgetsTopics() bool {
 // nothingPublished returns the reason to give when no delivery is known: either nothing was published, or the broker
 // cannot confirm the delivery.
 func (x *inquiry) nothingPublished() DeliveryReason {
-	r := DeliveryReason{Reason: "nothing published", Hint: x.traceHint("the next message, and what happens to it")}
+	r := DeliveryReason{Reason: "nothing published", Hint: x.traceHint("what happens to the next message")}
 	if m := x.lastMessage(); m.Topic != "" || x.retained != nil {
 		r.Reason = "not confirmed"
 		r.Last = m.At
-		r.Text = "the topic has messages, but the broker cannot confirm that the last one has left for the client"
+		r.Text = "the topic has messages, but the broker cannot confirm that the last one was sent to the client"
 		if x.retained == nil && m.At.Before(x.subscriber.holder().Admitted) {
-			r.Text += "; that message came before the client's last connection began, and is not retained"
+			r.Text += "; that message arrived before the client last connected and is not retained"
 			if m.QoS == 0 && !x.QueuesQoS0 {
-				r.Hint = "it had QoS 0, which does not wait for an absent client: publish with QoS 1, or set queue.qos0; " + r.Hint
+				r.Hint = "QoS 0 messages like this one are not queued for offline clients: publish with QoS 1, or set queue.qos0; " + r.Hint
 			}
 		}
 		return r
 	}
 	if x.forgetsTopics() {
 		r.Reason = "not confirmed"
-		r.Text = "the broker has too many topics to remember all; it knows no message to " + quote(x.Topic) +
+		r.Text = "the broker has too many topics to track them all; it has no record of a message on " + quote(x.Topic) +
 			" since " + clock(x.TopicsSince)
 		if x.Connection != nil {
-			r.Text += ", and has routed " + phrase.Count(x.Connection.Sent, "message") + " of all topics to this connection"
+			r.Text += " and has routed " + phrase.Count(x.Connection.Sent, "message") + " across all topics to this connection"
 		}
 		return r
 	}
-	r.Text = "no message has come to " + quote(x.Topic) + " since " + clock(x.TopicsSince) + ", and none is retained"
+	r.Text = "no message has been published to " + quote(x.Topic) + " since " + clock(x.TopicsSince) + ", and none is retained"
 	if x.ofOthers > 0 {
-		r.Text = fmt.Sprintf("none of the last messages to %s is from %s", quote(x.Topic), x.Publisher)
+		r.Text = fmt.Sprintf("none of the recent messages on %s is from %s", quote(x.Topic), x.Publisher)
 	}
 	if c := x.Connection; c != nil && c.Sent > 0 {
-		r.Text += "; the broker has routed " + phrase.Count(c.Sent, "message") + " of all topics to this connection"
+		r.Text += "; the broker has routed " + phrase.Count(c.Sent, "message") + " across all topics to this connection"
 	}
 	others := x.otherTopics()
 	if x.Publisher == "" {
 		if m, near, _ := x.nearest(others); near > 0 {
-			r.Text += "; the nearest topic with messages is " + quote(m.Topic)
+			r.Text += "; the closest topic with messages is " + quote(m.Topic)
 		}
 		r.Text += x.troubleOfOthers()
-		r.Hint = "name the publisher to learn what it has done; " + r.Hint
+		r.Hint = "specify the publisher to see its activity; " + r.Hint
 		return r
 	}
 	var names []string
@@ -358,8 +358,8 @@ func (x *inquiry) nothingPublished() DeliveryReason {
 	}
 	switch end := pastOf(x.Publisher, x.Facts).last().end; {
 	case x.RefusedOther != "":
-		r.Text += "; the broker has refused a message from " + x.Publisher + " to " + quote(x.RefusedOther)
-		r.Hint = "correct the topic in the publisher, or ask again with that one"
+		r.Text += "; the broker refused a message from " + x.Publisher + " to " + quote(x.RefusedOther)
+		r.Hint = "fix the publisher's topic, or try again with that topic"
 	case len(names) > 0:
 		r.Text += "; " + x.Publisher + " publishes to " + firstAndOthers(names, "topic", true) // the facts have only some topics
 	case end != nil && end.Messages == 0:

@@ -80,7 +80,7 @@ func (subs *Subscriptions) match(name string) bool {
 }
 
 const (
-	spellAlike     = "make the filter match the topic, letter by letter"
+	spellAlike     = "make the filter match the topic exactly"
 	subscribeAgain = "; once they allow it, the client must subscribe again"
 )
 
@@ -99,12 +99,12 @@ func (x *inquiry) notSubscribed() {
 	}
 	before := len(x.Reasons)
 	x.refusedSubscription(had)
-	const again = "subscribe again after each connection, in the function that the library calls then; or "
+	const again = "resubscribe after every connect, in the library's on-connect callback; or "
 	switch begin := h.sessionBegin(); {
 	case had != nil && had.Kind == broker.ClientUnsubscribed:
 		x.Add(No, x.unsubscribed(had))
 	case had != nil:
-		r := x.sessionEnded(had.At, "it has lost its subscription to "+quote(had.Topic))
+		r := x.sessionEnded(had.At, "the client lost its subscription to "+quote(had.Topic))
 		if x.hasSession {
 			r.Text += x.noRequest()
 			r.Hint = again + r.Hint
@@ -113,10 +113,10 @@ func (x *inquiry) notSubscribed() {
 	case subs.near >= misspelt || (subs.near >= related && !x.hasSession):
 		x.Add(No, DeliveryReason{
 			Reason: "similar topic", Hint: spellAlike, Last: h.lastSubscribed(subs.Nearest),
-			Text: fmt.Sprintf("it has subscribed to %s, and the topic is %s: %s", quote(subs.Nearest), quote(x.Topic), subs.Wrong),
+			Text: fmt.Sprintf("the client subscribed to %s, but the topic is %s: %s", quote(subs.Nearest), quote(x.Topic), subs.Wrong),
 		})
 	case begin != nil && begin.Replaced && subs.count == 0 && len(h.filters) == 0:
-		r := x.sessionEnded(begin.At.Add(-1), "it has lost the subscriptions that it had")
+		r := x.sessionEnded(begin.At.Add(-1), "the client lost its subscriptions")
 		r.Text += x.noRequest()
 		x.Add(No, r)
 	}
@@ -142,7 +142,7 @@ func (x *inquiry) noRequest() string {
 	}
 	for _, c := range x.subscriber.connections {
 		if c.begin != nil && c.begin.At.After(last) {
-			return "; the broker knows of no SUBSCRIBE from the client since it connected at " + clock(c.begin.At)
+			return "; the broker has no record of a SUBSCRIBE from the client since it connected at " + clock(c.begin.At)
 		}
 	}
 	return ""
@@ -152,19 +152,19 @@ func (x *inquiry) noRequest() string {
 func (x *inquiry) unsubscribed(a *broker.Activity) DeliveryReason {
 	if a.Code == packet.NotAuthorized {
 		return DeliveryReason{
-			Reason: "not permitted", Text: "new access rules have suspended its subscription to " + quote(a.Topic), Last: a.At,
+			Reason: "not permitted", Text: "an ACL change suspended the client's subscription to " + quote(a.Topic), Last: a.At,
 			Hint: x.rulesHint(a.Topic),
 		}
 	}
 	if a.Code == packet.AdministrativeAction {
 		return DeliveryReason{
-			Reason: "unsubscribed", Text: "an operator has removed its subscription to " + quote(a.Topic), Last: a.At,
+			Reason: "unsubscribed", Text: "an operator removed the client's subscription to " + quote(a.Topic), Last: a.At,
 			Hint: "`myelin ctl subscription add` adds it again",
 		}
 	}
 	return DeliveryReason{
-		Reason: "unsubscribed", Text: "it has unsubscribed from " + quote(a.Topic), Last: a.At,
-		Hint: "a client has each filter once, so one UNSUBSCRIBE ends it for all parts of its program",
+		Reason: "unsubscribed", Text: "the client unsubscribed from " + quote(a.Topic), Last: a.At,
+		Hint: "a client has one subscription per filter, so one UNSUBSCRIBE removes it for the whole application",
 	}
 }
 
@@ -185,26 +185,26 @@ func (x *inquiry) noSubscription() DeliveryReason {
 	r.Hint = "the client must subscribe to " + quote(x.Topic) + " or to a filter that matches it"
 	switch begin := x.subscriber.sessionBegin(); {
 	case subs.count == 1:
-		r.Text = "its only subscription, " + quote(subs.last) + ", does not match the topic"
+		r.Text = "the client's only subscription, " + quote(subs.last) + ", does not match the topic"
 	case subs.count > 1:
-		r.Text = fmt.Sprintf("none of its %d subscriptions matches the topic", subs.count)
+		r.Text = fmt.Sprintf("none of the client's %d subscriptions matches the topic", subs.count)
 	case x.noRequest() != "":
 		r.Text = "the client has no subscriptions" + x.noRequest()
-		r.Hint = "usual cause: its program does not subscribe, or only at its start; " + r.Hint + ", after each CONNACK"
+		r.Hint = "usual cause: the client never subscribes, or only at startup; " + r.Hint + ", after each CONNACK"
 		if begin != nil {
 			r.Last = begin.At
 		}
 	case begin != nil:
-		r.Text = "the client has no subscriptions, and has begun a new session at " + clock(begin.At)
+		r.Text = "the client has no subscriptions and started a new session at " + clock(begin.At)
 		r.Last = begin.At
-		r.Hint += ", after each CONNACK: a new session, as after a restart of the broker, has no subscriptions"
+		r.Hint += ", after each CONNACK: a new session, such as after a broker restart, has no subscriptions"
 	default:
 		r.Text = "the client has no subscriptions"
 	}
 	if subs.Nearest != "" && subs.count == 1 {
 		r.Text += ": " + subs.Wrong
 	} else if subs.Nearest != "" {
-		r.Text += "; the nearest is " + quote(subs.Nearest) + ", but " + subs.Wrong
+		r.Text += "; the closest is " + quote(subs.Nearest) + ", but " + subs.Wrong
 	}
 	return r
 }
@@ -222,19 +222,19 @@ func (x *inquiry) refusedSubscription(had *broker.Activity) {
 			continue
 		}
 		r := DeliveryReason{
-			Reason: "subscription refused", Text: "the broker has refused its subscription to " + quote(s.Filter) + ": " + s.Code.String(),
-			Hint: "usual cause: the filter exceeds a limit of the broker, or uses a feature that is switched off", Last: s.At,
+			Reason: "subscription refused", Text: "the broker refused the subscription to " + quote(s.Filter) + ": " + s.Code.String(),
+			Hint: "usual cause: the filter exceeds a broker limit or uses a disabled feature", Last: s.At,
 		}
 		if s.Rule != "" {
 			r.Reason = "not permitted"
 			r.Text += "; " + decidedBy(s.Rule)
 			r.Hint = x.rulesHint(s.Filter) + subscribeAgain
 			if x.RulesChanged.After(s.At) {
-				r.Text += "; the rules have been loaded or changed since"
+				r.Text += "; the ACL has since been reloaded or changed"
 			}
 		} else if invalid != nil {
 			r.Text += ": " + strings.TrimPrefix(invalid.Error(), "parse filter: ")
-			r.Hint = "+ and # must be whole levels, and # the last one, as in home/+/door and home/#"
+			r.Hint = "+ and # must each fill a whole level, and # must be last, as in home/+/door and home/#"
 		}
 		x.Add(No, r)
 		return
@@ -244,12 +244,12 @@ func (x *inquiry) refusedSubscription(had *broker.Activity) {
 // decidedBy names the access rule that has refused something.
 func decidedBy(rule string) string {
 	if rule == "no rule" {
-		return "no access rule allowed it"
+		return "no ACL rule allowed it"
 	}
 	if strings.HasPrefix(rule, "the service at ") {
 		return "the decision came from " + rule
 	}
-	return "the access rule was " + rule
+	return "the ACL rule was " + rule
 }
 
 // subscriptionOptions adds a reason if the matching subscriptions deliver only some of the messages: because of No
@@ -258,13 +258,13 @@ func (x *inquiry) subscriptionOptions() {
 	own := len(x.messages) > 0 && !slices.ContainsFunc(x.messages, func(m broker.Activity) bool { return !same(m.ClientID, x.Client) })
 	if x.subs.allNoLocal() && (x.Publisher == x.Client || (x.Publisher == "" && own)) {
 		x.Add(No, DeliveryReason{
-			Reason: "no local", Text: "it subscribes with No Local, so it does not get its own messages",
+			Reason: "no local", Text: "the client subscribes with No Local, so it does not receive its own messages",
 			Hint: "subscribe without No Local",
 		})
 	}
 	if x.unmatched != "" {
 		x.Add(Some, DeliveryReason{
-			Reason: "no subscription", Text: "none of its subscriptions matches " + quote(x.unmatched), lasts: true,
+			Reason: "no subscription", Text: "none of the client's subscriptions matches " + quote(x.unmatched), lasts: true,
 			Hint: "the client must subscribe to " + quote(x.Topic),
 		})
 	}
@@ -279,8 +279,8 @@ func (x *inquiry) subscriptionOptions() {
 	if len(others) > 0 {
 		x.doubtful = true
 		x.Add(Some, DeliveryReason{
-			Reason: "shared", Hint: "subscribe without $share to get all of them; " + x.traceHint("who gets which"),
-			Text: fmt.Sprintf("it shares the subscription %s with %s; each message goes to one of them",
+			Reason: "shared", Hint: "subscribe without $share to receive every message; " + x.traceHint("who receives each one"),
+			Text: fmt.Sprintf("the client shares the subscription %s with %s; each message goes to one of them",
 				quote(filter), firstAndOthers(others, "client", false)),
 		})
 	}

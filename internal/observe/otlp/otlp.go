@@ -85,7 +85,7 @@ const (
 )
 
 var (
-	errStopped = errors.New("the broker stops")
+	errStopped = errors.New("the broker is stopping")
 	errFull    = errors.New("spans arrive faster than the collector accepts them")
 )
 

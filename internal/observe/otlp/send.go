@@ -58,7 +58,7 @@ func (e *Exporter) post(ctx context.Context, text []byte) ([]byte, error) {
 	case a.OK():
 		return a.Body, nil
 	}
-	err = fmt.Errorf("it answers %s", a.Status)
+	err = fmt.Errorf("the collector returned %s", a.Status)
 	switch a.Code {
 	case http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
 		err = temporary{err, a.RetryAfter}
@@ -81,5 +81,5 @@ func rejected(answer []byte, sent int) (int, error) {
 	if n <= 0 {
 		return 0, nil
 	}
-	return int(min(n, int64(sent))), fmt.Errorf("it rejects spans: %.200q", x.PartialSuccess.ErrorMessage)
+	return int(min(n, int64(sent))), fmt.Errorf("the collector rejected spans: %.200q", x.PartialSuccess.ErrorMessage)
 }

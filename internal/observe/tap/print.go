@@ -37,7 +37,7 @@ func (s *Step) text() string {
 		return text
 	case Routed:
 		if s.Recipients+len(s.Elsewhere) == 0 {
-			return "no subscriber gets it"
+			return "no subscriber receives it"
 		}
 		names := make([]string, len(s.To))
 		for i, r := range s.To {
@@ -63,7 +63,7 @@ func (s *Step) text() string {
 		if s.Why != "" {
 			return "not stored: " + s.Why
 		}
-		return "on the disk"
+		return "on disk"
 	case Acknowledged, Received, Completed:
 		text := "by " + nameOf(s.Client)
 		if s.Kind == Acknowledged {

@@ -286,7 +286,7 @@ func (t *Tracer) routed(e *broker.TapEvent, now time.Time) {
 	to := slices.SortedFunc(slices.Values(e.To), func(a, b broker.Recipient) int { return strings.Compare(a.ClientID, b.ClientID) })
 	t.step(Step{Message: m, Kind: Routed, At: now, To: to, Recipients: e.Recipients, Absent: len(e.Absent), Elsewhere: e.Elsewhere})
 	for _, client := range slices.Sorted(slices.Values(e.Absent)) {
-		t.step(Step{Message: m, Kind: Lost, At: now, Client: client, Why: "it is offline, and QoS 0 does not wait"})
+		t.step(Step{Message: m, Kind: Lost, At: now, Client: client, Why: "the client is offline, and QoS 0 is not queued"})
 	}
 }
 

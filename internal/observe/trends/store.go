@@ -22,11 +22,11 @@ var bucketMinutes = []byte("minutes")
 
 func (f *file) open() (err error) {
 	if err := intact.Bolt(f.name); err != nil {
-		return fmt.Errorf("open the broker's figures: %w", err)
+		return fmt.Errorf("open the broker's statistics: %w", err)
 	}
 	f.db, err = bbolt.Open(f.name, 0o600, &bbolt.Options{Timeout: time.Second, NoFreelistSync: true, FreelistType: bbolt.FreelistMapType})
 	if err != nil {
-		return fmt.Errorf("open the broker's figures in %s: %w", f.name, err)
+		return fmt.Errorf("open the broker's statistics in %s: %w", f.name, err)
 	}
 	return nil
 }
@@ -66,7 +66,7 @@ func (f *file) add(rows map[int][]byte, before int) error {
 		return nil
 	})
 	if err != nil {
-		return fmt.Errorf("store the broker's figures: %w", err)
+		return fmt.Errorf("store the broker's statistics: %w", err)
 	}
 	return nil
 }

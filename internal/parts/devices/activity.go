@@ -26,13 +26,13 @@ type activityIn struct {
 // DeviceEvent is a message from or to a device, or a change in its connection.
 type DeviceEvent struct {
 	At       time.Time `json:"at"`
-	Kind     string    `json:"kind" doc:"message, command (a message of another client to it), connected, disconnected or refused."`
+	Kind     string    `json:"kind" doc:"message, command (a message to the device from another client), connected, disconnected or refused."`
 	ClientID string    `json:"client_id,omitempty" wide:"1" doc:"For a command: its sender, if that is a client."`
 	Topic    string    `json:"topic,omitempty"`
-	Text     string    `json:"text,omitempty" doc:"The beginning of a payload that is text, with the sender of a command; where it connected from, or why it left or was refused."`
+	Text     string    `json:"text,omitempty" doc:"The start of a text payload, with the sender for a command; or where the device connected from, or why it disconnected or was refused."`
 
 	Payload *string `json:"payload,omitempty" show:"json" doc:"The first 1024 bytes of the payload, if it is UTF-8."`
-	Base64  string  `json:"payload_base64,omitempty" show:"json" doc:"The same in base64, if it is not."`
+	Base64  string  `json:"payload_base64,omitempty" show:"json" doc:"The same bytes in base64, if the payload is not UTF-8."`
 	Size    int     `json:"size,omitempty" unit:"bytes" wide:"1"`
 	QoS     int     `json:"qos,omitempty" wide:"1"`
 	Retain  bool    `json:"retain,omitempty" wide:"1"`
@@ -41,11 +41,11 @@ type DeviceEvent struct {
 	Values []DeviceValue `json:"values,omitempty" show:"json" doc:"Up to three main values of a message whose payload has fields."`
 
 	Address    string `json:"address,omitempty" wide:"1"`
-	OfflineFor int64  `json:"offline_for,omitempty" unit:"seconds" wide:"1" doc:"Seconds for which it was offline before it connected, if that is known."`
-	Cause      string `json:"cause,omitempty" wide:"1" doc:"Why it went offline."`
-	Broken     bool   `json:"broken,omitempty" wide:"1" doc:"It did not say goodbye."`
+	OfflineFor int64  `json:"offline_for,omitempty" unit:"seconds" wide:"1" doc:"Seconds the device was offline before connecting, if known."`
+	Cause      string `json:"cause,omitempty" wide:"1" doc:"Why the device went offline."`
+	Broken     bool   `json:"broken,omitempty" wide:"1" doc:"The device did not disconnect cleanly."`
 	Reason     string `json:"reason,omitempty" wide:"1" doc:"The name of the MQTT 5 reason code of a refusal."`
-	Count      int    `json:"count,omitempty" wide:"1" doc:"How often it was refused in a row. The time is that of the last."`
+	Count      int    `json:"count,omitempty" wide:"1" doc:"Number of consecutive refusals. The time is that of the last refusal."`
 
 	number uint64 // in the history
 }
@@ -53,8 +53,8 @@ type DeviceEvent struct {
 // DeviceActivity is a page of the events of a device.
 type DeviceActivity struct {
 	api.Page[DeviceEvent]
-	History    bool   `json:"history" doc:"The broker keeps a history. Otherwise there are only its last connection, and the messages since the last request."`
-	Incomplete string `json:"incomplete,omitempty" doc:"Why something may be missing."`
+	History    bool   `json:"history" doc:"The broker keeps a history. Otherwise only the last connection and the messages since the last request are available."`
+	Incomplete string `json:"incomplete,omitempty" doc:"Why the result may be incomplete."`
 }
 
 // Note returns a remark about the list, or "".

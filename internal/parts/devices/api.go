@@ -48,7 +48,7 @@ func (a *API) Extend(o *api.Options) {
 	for _, x := range []api.Operation{
 		api.Op("device-list", get, "/devices", api.Read,
 			"List devices, starting with those that have problems. "+
-				"They are stored users, other clients, and what is behind a gateway or heard by a probe.", a.list),
+				"The list includes stored users, other clients, and devices behind a gateway or heard by a probe.", a.list),
 		api.Op("device", get, "/devices/{device}", api.Read,
 			"Show a device's state, clients, queued messages and permissions.", a.device),
 		api.Op("device-timeline", get, "/devices/{device}/timeline", api.Read,
@@ -57,7 +57,7 @@ func (a *API) Extend(o *api.Options) {
 			"List a device's messages, commands and connections, newest first.", a.activity),
 		api.Op("watch-device", http.MethodPost, "/monitor/stored-probes/device", api.Admin,
 			"Alert when a device goes offline, or when one of its values is out of range or stale. "+
-				"It stores a probe, which you can remove like any other.", a.watchDevice),
+				"This stores a probe, which you can remove like any other.", a.watchDevice),
 	} {
 		if a.monitor != nil { // only its node knows what the probes hear
 			x.Node = a.monitor.NodeOf

@@ -15,16 +15,16 @@ import (
 // gateway, by a common outage, or by their probe.
 type DeviceCause struct {
 	Attention string        `json:"attention"`
-	Reason    string        `json:"reason,omitempty" doc:"That of their problem, or the condition of their rule. Absent if attention is alert."`
-	Title     string        `json:"title,omitempty" doc:"The words that follow their names, such as: cannot connect."`
+	Reason    string        `json:"reason,omitempty" doc:"The reason of the devices' problem, or the condition of their rule. Absent if attention is alert."`
+	Title     string        `json:"title,omitempty" doc:"The phrase that follows the device names, such as: cannot connect."`
 	Hazard    string        `json:"hazard,omitempty" doc:"What their detectors report: smoke, gas, carbon monoxide or a leak."`
 	Count     int           `json:"count"`
-	Since     time.Time     `json:"since,omitzero" doc:"When it began for the first of them."`
-	Newest    time.Time     `json:"newest,omitzero" doc:"When it began for the last of them."`
+	Since     time.Time     `json:"since,omitzero" doc:"When the problem started for the first device."`
+	Newest    time.Time     `json:"newest,omitzero" doc:"When the problem started for the last device."`
 	First     DeviceRow     `json:"first" doc:"That device, or their gateway."`
-	Names     []string      `json:"names" doc:"Of the first three."`
-	Probes    []string      `json:"probes,omitempty" doc:"The probes that miss them, or the rules that they match."`
-	Common    *DevicesAlike `json:"common,omitempty" doc:"What they have in common, if they are at least 3."`
+	Names     []string      `json:"names" doc:"Names of the first three devices."`
+	Probes    []string      `json:"probes,omitempty" doc:"The probes that report the devices missing, or the rules that they match."`
+	Common    *DevicesAlike `json:"common,omitempty" doc:"What the devices have in common, if there are at least 3."`
 }
 
 // sharedCause is the key by which devices are grouped into a DeviceCause.

@@ -131,11 +131,11 @@ func (a *API) watchDetectors(ctx context.Context, r *roster, filter string) (not
 	}
 	if err := a.monitor.StoreProbes(ctx, watches); err != nil {
 		problem := api.ProblemOf(err)
-		problem.Detail = "the rule is stored, but not all watches on the detectors: " + problem.Detail
+		problem.Detail = "the rule was stored, but some detector watches were not: " + problem.Detail
 		return "", problem
 	}
 	if left := len(missing) - space; left > 0 {
-		note = phrase.Plural(left, "detector remains", "detectors remain") + " without a watch, because too many probes are stored"
+		note = phrase.Plural(left, "detector remains", "detectors remain") + " unwatched because too many probes are stored"
 	}
 	return note, nil
 }

@@ -17,35 +17,35 @@ import (
 )
 
 type deviceIn struct {
-	Device string `path:"device" json:"-" doc:"Its name, or its id if others have the same name: user:NAME, client:ID, zigbee:NAME, declared:GATEWAY/NAME or heard:NAME."`
+	Device string `path:"device" json:"-" doc:"Device name, or its id if the name is not unique: user:NAME, client:ID, zigbee:NAME, declared:GATEWAY/NAME or heard:NAME."`
 }
 
 // DeviceDetail is everything that is known about a device now.
 type DeviceDetail struct {
 	DeviceRow
-	Problems      []DeviceProblem      `json:"problems,omitempty" doc:"Its findings, the gravest first; at most 20."`
+	Problems      []DeviceProblem      `json:"problems,omitempty" doc:"The device's findings, most severe first; at most 20."`
 	Incomplete    string               `json:"incomplete,omitempty" doc:"Why a finding may be missing."`
-	Clients       []DeviceClient       `json:"clients" doc:"Its sessions, at most 20."`
+	Clients       []DeviceClient       `json:"clients" doc:"The device's sessions, at most 20."`
 	Subscriptions []DeviceSubscription `json:"subscriptions" doc:"At most 100."`
-	Queue         []DeviceEvent        `json:"queue,omitempty" doc:"The first ten messages that wait for it. It needs the role operate."`
-	Discards      bool                 `json:"discards,omitempty" doc:"Messages do not wait for it, or it discards them when it connects."`
+	Queue         []DeviceEvent        `json:"queue,omitempty" doc:"The first ten queued messages. Requires the operate role."`
+	Discards      bool                 `json:"discards,omitempty" doc:"Messages are not queued for the device, or it discards them when it connects."`
 
 	Alert     *DeviceAlert `json:"alert,omitempty" doc:"The stored probe that watches only this device."`
-	WatchFor  string       `json:"watch_for,omitempty" doc:"What its watch finds, or would find: offline or silent."`
-	Rules     []DeviceRule `json:"rules,omitempty" doc:"The stored rules on values that cover it, its own first."`
-	Gateway   bool         `json:"gateway,omitempty" doc:"It is a zigbee2mqtt gateway, so watch-device takes all."`
-	OffersAll bool         `json:"offers_all,omitempty" doc:"It is a gateway or a declared detector, so rules for all detectors and batteries concern it."`
+	WatchFor  string       `json:"watch_for,omitempty" doc:"What the device's watch detects, or would detect: offline or silent."`
+	Rules     []DeviceRule `json:"rules,omitempty" doc:"The stored value rules that cover the device, its own rules first."`
+	Gateway   bool         `json:"gateway,omitempty" doc:"The device is a zigbee2mqtt gateway, so watch-device accepts all."`
+	OffersAll bool         `json:"offers_all,omitempty" doc:"The device is a gateway or a discovered detector, so rules for all detectors and batteries apply to it."`
 
 	// The rest is for administrators.
-	Stored     bool               `json:"stored,omitempty" doc:"Its user is stored. This and the fields below are only for administrators."`
+	Stored     bool               `json:"stored,omitempty" doc:"The device's user is stored. This and the fields below are only for administrators."`
 	Roles      []string           `json:"roles,omitempty"`
 	Attributes map[string]string  `json:"attributes,omitempty"`
-	Settings   *users.DeviceLogin `json:"settings,omitempty" doc:"What it needs to connect, without the password, and what it may do."`
+	Settings   *users.DeviceLogin `json:"settings,omitempty" doc:"The device's connection settings, without the password, and its permissions."`
 	Denied     *DeviceDenials     `json:"denied,omitempty"`
-	Watch      *DeviceWatch       `json:"watch,omitempty" doc:"The parameters of add-probe for its watch. watch-device needs only its id."`
-	Removal    []RemovalStep      `json:"removal,omitempty" doc:"The steps that remove it."`
-	CanWatch   bool               `json:"can_watch,omitempty" doc:"Its watch can be stored."`
-	CanRule    bool               `json:"can_rule,omitempty" doc:"Rules on its values can be stored."`
+	Watch      *DeviceWatch       `json:"watch,omitempty" doc:"The add-probe parameters for the device's watch. watch-device needs only the device id."`
+	Removal    []RemovalStep      `json:"removal,omitempty" doc:"The steps to remove the device."`
+	CanWatch   bool               `json:"can_watch,omitempty" doc:"A watch can be stored for the device."`
+	CanRule    bool               `json:"can_rule,omitempty" doc:"Value rules can be stored for the device."`
 }
 
 // DeviceClient is a session of a device.
@@ -284,7 +284,7 @@ func (d DeviceDetail) Text() string {
 	field("clients", each(d.Clients, func(c DeviceClient) string { return c.ClientID })...)
 	field("subscriptions", each(d.Subscriptions, func(x DeviceSubscription) string { return x.Filter })...)
 	if d.Discards {
-		field("waiting", "messages do not wait for it")
+		field("waiting", "messages are not queued for this device")
 	} else if d.Waiting > 0 {
 		field("waiting", phrase.Count(d.Waiting, "message"))
 	}

@@ -16,15 +16,15 @@ import (
 
 // DeviceDenials lists the topics that a device has recently tried to use, and that the access rules still deny.
 type DeviceDenials struct {
-	Messages    uint64             `json:"messages,omitempty" doc:"The number of its messages that were denied lately."`
+	Messages    uint64             `json:"messages,omitempty" doc:"Number of recently denied messages."`
 	Topics      []DeviceDenial     `json:"topics"`
-	Suggestions []DeviceSuggestion `json:"suggestions,omitempty" doc:"Filters that cover the topics of an action, and none where another device sends."`
+	Suggestions []DeviceSuggestion `json:"suggestions,omitempty" doc:"Filters that cover the topics of an action, but no topic that another device publishes to."`
 }
 
 // DeviceDenial is a topic that was denied.
 type DeviceDenial struct {
 	api.Denied
-	Will bool `json:"will,omitempty" doc:"It is the topic of its last will, so the device cannot connect."`
+	Will bool `json:"will,omitempty" doc:"This is the last will topic, so the device cannot connect."`
 }
 
 // DeviceSuggestion is a suggested access rule, in the form of parameters for the operation user-allow.

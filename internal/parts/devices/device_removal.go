@@ -37,7 +37,7 @@ func (all *removal) run(text string, commands ...string) {
 	commands = slices.DeleteFunc(commands, func(c string) bool { return phrase.Printable(c) != c })
 	commands = commands[:min(len(commands), maxRemovalCommands)]
 	if missing := count - len(commands); missing > 0 {
-		text += " The list leaves out " + phrase.Count(missing, "command") + ", because of its length or of unprintable names."
+		text += " The list omits " + phrase.Count(missing, "command") + " because it is too long or names are unprintable."
 	}
 	*all = append(*all, RemovalStep{text, commands})
 }
@@ -54,14 +54,14 @@ func (a *API) removalOf(d *DeviceDetail, r *roster, e *entry) (all removal) {
 	}
 	switch {
 	case e.source == fromZigbee:
-		all.say("Remove it in zigbee2mqtt. Myelin follows the gateway's list of devices.")
+		all.say("Remove the device in zigbee2mqtt. Myelin follows the gateway's device list.")
 	case e.source == fromDeclaration:
-		all.say("Remove it in its gateway, or it returns with its next discovery message.")
+		all.say("Remove the device from its gateway, or it will reappear with its next discovery message.")
 	case e.source != fromUser:
-		all.say("Turn it off, or it returns.")
+		all.say("Turn the device off, or it will reappear.")
 	}
 	if g := e.asGateway(); g.isZigbee() {
-		all.run("Delete its list of devices.", clearCommand(g.zigbeeBase+zigbee.ListTopic))
+		all.run("Delete its device list.", clearCommand(g.zigbeeBase+zigbee.ListTopic))
 	}
 	var discovery []string
 	for _, x := range removed {
@@ -72,7 +72,7 @@ func (a *API) removalOf(d *DeviceDetail, r *roster, e *entry) (all removal) {
 		all.run("Remove its user, with all its sessions and queued messages.", ctlCommand("user remove", e.name))
 	}
 	topics := a.ownTopics(r, removed, d.Topic)
-	all.run("Delete its last values and retained messages. Subscribers get an empty message.", each(topics, clearCommand)...)
+	all.run("Delete its last values and retained messages. Subscribers receive an empty message.", each(topics, clearCommand)...)
 	if e.source == fromUser {
 		return all
 	}
@@ -80,10 +80,10 @@ func (a *API) removalOf(d *DeviceDetail, r *roster, e *entry) (all removal) {
 		all.run("Make the probe forget it.", ctlCommand("probe forget --device "+phrase.ShellWord(e.name), e.probe.Probe))
 	}
 	if e.session {
-		all.run("End its session, and delete its queued messages.", ctlCommand("client remove --disconnect", e.ID))
+		all.run("End its session and delete its queued messages.", ctlCommand("client remove --disconnect", e.ID))
 	}
 	if e.source == fromClient {
-		all.say("It may stay in the list as offline for 30 days after its last connection.")
+		all.say("The device may remain listed as offline for 30 days after its last connection.")
 	}
 	return all
 }

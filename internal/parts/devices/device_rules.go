@@ -15,7 +15,7 @@ import (
 // DeviceRule is a stored rule on values that covers a device.
 type DeviceRule struct {
 	Probe    string   `json:"probe"`
-	Text     string   `json:"text" doc:"Its condition, such as: Temperature is above -15 for 10 min."`
+	Text     string   `json:"text" doc:"The rule's condition, such as: Temperature is above -15 for 10 min."`
 	Value    string   `json:"value,omitempty" doc:"The name of the device's value. Absent with all."`
 	Above    *float64 `json:"above,omitempty"`
 	Below    *float64 `json:"below,omitempty"`
@@ -23,10 +23,10 @@ type DeviceRule struct {
 	For      int64    `json:"for,omitempty" doc:"In seconds."`
 	Silent   int64    `json:"silent,omitempty" doc:"How long the value may go without an update, in seconds."`
 	Severity string   `json:"severity" doc:"critical or warning."`
-	All      string   `json:"all,omitempty" doc:"detectors or batteries, if it covers all of them."`
-	Filter   string   `json:"filter,omitempty" doc:"Its topic filter, unless the rule is only for this device."`
-	State    string   `json:"state" doc:"ok, matches, unseen (it has seen no value yet) or failing."`
-	Note     string   `json:"note,omitempty" doc:"For unseen and failing: the reason in words."`
+	All      string   `json:"all,omitempty" doc:"detectors or batteries, if the rule covers all of them."`
+	Filter   string   `json:"filter,omitempty" doc:"The topic filter, unless the rule is only for this device."`
+	State    string   `json:"state" doc:"ok, matches, unseen (no value received yet) or failing."`
+	Note     string   `json:"note,omitempty" doc:"For unseen and failing: a description of the reason."`
 }
 
 // sentence returns the rule as a line for a terminal.
@@ -107,7 +107,7 @@ func describeRule(p monitor.StoredProbe, state monitor.RuleState, e *entry) Devi
 		x.State = "matches"
 	case state.Probe == "":
 		x.State = "failing"
-		x.Note = "it does not run; `myelin ctl probe stored` says why"
+		x.Note = "the rule is not running; `myelin ctl probe stored` shows why"
 	case state.Problem != "":
 		x.State = "failing"
 		x.Note = state.Problem

@@ -22,7 +22,7 @@ import (
 type UnguardedGateway struct {
 	ID        string `json:"id"`
 	Name      string `json:"name"`
-	Detectors int    `json:"detectors" doc:"Its devices that can report smoke, gas, carbon monoxide or a leak."`
+	Detectors int    `json:"detectors" doc:"Number of devices behind the gateway that can report smoke, gas, carbon monoxide or a leak."`
 }
 
 const maxUnguarded = 20
@@ -93,7 +93,7 @@ func (a *API) watchGateways(ctx context.Context, r *roster, filter string) error
 		_, err := a.monitor.StoreProbe(ctx, false, func() (monitorpart.ProbeParams, error) { return p, nil })
 		if err != nil && a.lacksWatch(r, e, a.storedProbes()) { // otherwise another request was first
 			problem := api.ProblemOf(err)
-			problem.Detail = "the rule is stored, but not the watch on the gateway " + fault.Quote(e.name) + ": " + problem.Detail
+			problem.Detail = "the rule was stored, but not the watch on the gateway " + fault.Quote(e.name) + ": " + problem.Detail
 			return problem
 		}
 	}

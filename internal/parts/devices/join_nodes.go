@@ -155,7 +155,7 @@ func (a *API) reports(ctx context.Context, s *api.Server) (all []nodeReport, inc
 }
 
 func noAnswerFrom(nodes ...string) string {
-	return "there is no answer from " + strings.Join(nodes, ", ") + ", so problems of the devices there may be missing"
+	return "no response from " + strings.Join(nodes, ", ") + ", so device problems there may be missing"
 }
 
 func (a *API) askNode(ctx context.Context, s *api.Server, name string, n *otherNode) (_ nodeReport, failed bool) {

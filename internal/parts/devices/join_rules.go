@@ -28,7 +28,7 @@ type DeviceMatch struct {
 	Text     string    `json:"text" doc:"The value and the limit, such as: Temperature is -9.5 °C, above -15."`
 	Severity string    `json:"severity" doc:"critical or warning."`
 	Since    time.Time `json:"since,omitzero"`
-	Device   string    `json:"device" doc:"The rule's name for the device, which forget-device takes."`
+	Device   string    `json:"device" doc:"The rule's name for the device, as used by forget-device."`
 }
 
 // addMatches gives each match of a rule on this broker to its device.

@@ -66,8 +66,8 @@ func TestTheCauseInAListIsTheCurrentOne(t *testing.T) {
 	}
 	refused := judge.Finding{Trouble: judge.IsRefused, Count: 3, Last: r.at, Cause: cause.Cause{Kind: cause.BadLogin}}
 	for want, findings := range map[string][]judge.Finding{
-		"wrong user name or password":                                            {refused, unstable},
-		"Its connection broke 3 times, each time at noon; the last time: closed": {unstable},
+		"wrong user name or password": {refused, unstable},
+		"The connection dropped 3 times, each time at noon; most recently: closed": {unstable},
 	} {
 		e := &entry{cause: cause.ReasonLost, details: &details{findings: findings}}
 		e.applyVerdict(r.at)

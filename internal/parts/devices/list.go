@@ -16,17 +16,17 @@ import (
 )
 
 type listIn struct {
-	Match  string `query:"match" doc:"Only those with this text in their name, client identifier, user, address, role or an attribute such as site=north, ignoring case."`
-	Show   string `query:"show" def:"all" enum:"all,attention,online,offline" doc:"Only those that need attention, are online or heard, or are neither."`
-	Sort   string `query:"sort" def:"problems" enum:"problems,name,last_seen,waiting,messages" doc:"Order. Times and numbers are sorted from the highest. With last_seen, devices that are online come first, by their last message."`
+	Match  string `query:"match" doc:"Only devices with this text in their name, client ID, user, address, role or an attribute such as site=north, ignoring case."`
+	Show   string `query:"show" def:"all" enum:"all,attention,online,offline" doc:"Only devices that need attention, are online or heard, or are neither."`
+	Sort   string `query:"sort" def:"problems" enum:"problems,name,last_seen,waiting,messages" doc:"Sort order. Times and numbers are sorted in descending order. With last_seen, online devices come first, ordered by their last message."`
 	Parent string `query:"parent" doc:"Only the clients of this user, or the devices behind this gateway."`
-	Role   string `query:"role" doc:"Only those with this role. It needs the role admin."`
-	Probe  string `query:"probe" doc:"Only those that this probe watches, or that match this rule; * matches any part of a name."`
-	From   string `query:"from" doc:"Only those that have gone offline or silent at this time or later, such as 2026-12-20T08:00:00Z."`
-	To     string `query:"to" doc:"Only those that have done so at this time or earlier. Within an outage of broken connections, those that disconnected are left out."`
-	Flat   bool   `query:"flat" doc:"List each device by itself. Otherwise, unless devices are selected, up to three children follow their parent. With problems first, a device that needs attention or is dormant stands alone."`
+	Role   string `query:"role" doc:"Only devices with this role. Requires the admin role."`
+	Probe  string `query:"probe" doc:"Only devices that this probe watches, or that match this rule; * matches any part of a name."`
+	From   string `query:"from" doc:"Only devices that went offline or silent at or after this time, such as 2026-12-20T08:00:00Z."`
+	To     string `query:"to" doc:"Only devices that went offline or silent at or before this time. Within an outage of dropped connections, devices that disconnected cleanly are excluded."`
+	Flat   bool   `query:"flat" doc:"List each device separately. Otherwise, unless devices are selected, up to three children follow their parent. With problems first, a device that needs attention or is dormant is listed separately."`
 	Values bool   `query:"values" doc:"Add the latest values and the last 24 hours of each device. This reads the history."`
-	Limit  int    `query:"limit" def:"50" doc:"Maximum number, 1 to 1000."`
+	Limit  int    `query:"limit" def:"50" doc:"Maximum number of rows, 1 to 1000."`
 	Offset int    `query:"offset" doc:"Number of rows to skip. A cursor replaces it."`
 	Cursor string `query:"cursor" doc:"Start of the page: the value of next in the previous page."`
 }
@@ -43,21 +43,21 @@ func (in *listIn) Check() error {
 type DeviceList struct {
 	api.Page[DeviceRow]
 	Offset int          `json:"offset" doc:"Number of rows before this page."`
-	Total  int          `json:"total" doc:"Number of rows of all pages, without children that follow their parents."`
-	Counts DeviceCounts `json:"counts" doc:"Of the selected devices, whatever show is."`
+	Total  int          `json:"total" doc:"Number of rows on all pages, excluding children that follow their parents."`
+	Counts DeviceCounts `json:"counts" doc:"Counts of the selected devices, regardless of show."`
 	summary
 	Unguarded  []UnguardedGateway  `json:"unguarded,omitempty" doc:"The gateways whose detectors have no rule, or that lack a watch on themselves or on a detector. Only for administrators."`
-	Unwatched  []UnwatchedDetector `json:"unwatched,omitempty" doc:"The detectors with a rule whose death would raise no alert, even after asking for all detectors again; at most 100. Only for administrators."`
-	Incomplete string              `json:"incomplete,omitempty" doc:"Why something may be missing."`
+	Unwatched  []UnwatchedDetector `json:"unwatched,omitempty" doc:"The detectors with a rule whose failure would raise no alert, even after watching all detectors again; at most 100. Only for administrators."`
+	Incomplete string              `json:"incomplete,omitempty" doc:"Why the result may be incomplete."`
 }
 
 // DeviceCounts counts devices by state.
 type DeviceCounts struct {
 	All       int `json:"all"`
 	Attention int `json:"attention"`
-	Online    int `json:"online" doc:"With those that are heard."`
+	Online    int `json:"online" doc:"Includes devices that are heard."`
 	Offline   int `json:"offline" doc:"All others."`
-	Heard     int `json:"heard,omitempty" doc:"Those among online of which only messages are known. They may have failed since."`
+	Heard     int `json:"heard,omitempty" doc:"Devices counted as online that are known only from their messages. They may have failed since."`
 }
 
 func (c *DeviceCounts) add(e *entry) {
@@ -100,7 +100,7 @@ func (in *listIn) selection(r *roster, admin bool) (selection, error) {
 		s.outage = x
 	}
 	if in.Role != "" && !admin {
-		return s, api.Problem{Status: http.StatusForbidden, Detail: "role: only administrators see the roles of devices"}
+		return s, api.Problem{Status: http.StatusForbidden, Detail: "role: only administrators can see device roles"}
 	}
 	if in.Parent != "" {
 		e := r.find(in.Parent, admin)

@@ -10,8 +10,8 @@ import (
 type DeviceLine struct {
 	From   time.Time   `json:"from"`
 	To     time.Time   `json:"to"`
-	Online float64     `json:"online_percent" doc:"Of the time that is known."`
-	Gaps   []DeviceGap `json:"gaps" doc:"In order. Of very many, those that are close to each other are joined."`
+	Online float64     `json:"online_percent" doc:"Percentage online, of the time with a known state."`
+	Gaps   []DeviceGap `json:"gaps" doc:"In chronological order. If there are very many gaps, nearby gaps are merged."`
 }
 
 // DeviceGap is a time in which a device was offline.
@@ -19,8 +19,8 @@ type DeviceGap struct {
 	From    time.Time `json:"from"`
 	To      time.Time `json:"to"`
 	Cause   string    `json:"cause,omitempty"`
-	Broken  bool      `json:"broken,omitempty" doc:"The device did not say goodbye."`
-	Unknown bool      `json:"unknown,omitempty" doc:"The history lacks this time, or the broker or the gateway may have been down."`
+	Broken  bool      `json:"broken,omitempty" doc:"The device did not disconnect cleanly."`
+	Unknown bool      `json:"unknown,omitempty" doc:"The history does not cover this period, or the broker or the gateway may have been down."`
 }
 
 // maxGaps limits the number of gaps in a DeviceLine. Beyond it, nearby gaps are merged.

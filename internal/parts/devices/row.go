@@ -11,46 +11,46 @@ import (
 
 // DeviceRow is one row of the device list. Fields that come from stored users are filled in only for administrators.
 type DeviceRow struct {
-	ID    string `json:"id" wide:"1" doc:"Its type, a colon and its name. Names alone need not be unique."`
+	ID    string `json:"id" wide:"1" doc:"The device's type, a colon and its name. Names alone may not be unique."`
 	Name  string `json:"name"`
-	Type  string `json:"type" doc:"user: a stored user; client: a client identifier; zigbee: behind zigbee2mqtt; declared: another gateway has declared it; heard: only a probe knows it."`
+	Type  string `json:"type" doc:"user: a stored user; client: a client ID; zigbee: behind zigbee2mqtt; declared: discovered through another gateway; heard: known only to a probe."`
 	State string `json:"state" doc:"online, offline, heard (only its messages are known), silent (a probe finds it overdue), refused, never (it has not connected yet), unknown, or disabled."`
 
-	Since     time.Time      `json:"since,omitzero" doc:"When that state began. For heard and silent: its last message."`
-	LastSeen  time.Time      `json:"last_seen,omitzero" wide:"1" doc:"When it was last connected or heard. Absent while it is online, and if a crash of the broker has ended its connection."`
-	Attention string         `json:"attention,omitempty" doc:"Why it needs attention: alarm (it reports smoke, gas, carbon monoxide or a leak), alert (a probe misses it, or it is a gateway and offline), value (a rule matches), refused, stalled (it has stopped acknowledging), lost, unstable or denied."`
+	Since     time.Time      `json:"since,omitzero" doc:"When the device entered that state. For heard and silent: the time of its last message."`
+	LastSeen  time.Time      `json:"last_seen,omitzero" wide:"1" doc:"When the device was last connected or heard. Absent while it is online, or if a broker crash closed its connection."`
+	Attention string         `json:"attention,omitempty" doc:"Why the device needs attention: alarm (it reports smoke, gas, carbon monoxide or a leak), alert (a probe reports it missing, or it is an offline gateway), value (a rule matches), refused, stalled (it has stopped acknowledging), lost, unstable or denied."`
 	Problem   *DeviceProblem `json:"problem,omitempty" show:"json"`
-	Cause     string         `json:"cause,omitempty" doc:"Why it went offline, as in a presence message. If its state is refused: why it is refused."`
-	Asleep    bool           `json:"probably_asleep,omitempty" show:"json" doc:"Its last connection broke within a day, as those of a device that sleeps do. It is a guess."`
-	Dormant   bool           `json:"dormant,omitempty" show:"json" doc:"Only its messages are known, the last is older than history.keep, and it is neither watched nor a detector."`
-	Matches   []DeviceMatch  `json:"matches,omitempty" show:"json" doc:"Its values that match a rule."`
+	Cause     string         `json:"cause,omitempty" doc:"Why the device went offline, as in a presence message. If its state is refused: the reason for the refusal."`
+	Asleep    bool           `json:"probably_asleep,omitempty" show:"json" doc:"The last connection dropped within the past day in a way typical of a sleeping device. This is a guess."`
+	Dormant   bool           `json:"dormant,omitempty" show:"json" doc:"The device is known only from its messages, the last one is older than history.keep, and it is neither watched nor a detector."`
+	Matches   []DeviceMatch  `json:"matches,omitempty" show:"json" doc:"The device's values that match a rule."`
 
 	Kind      string `json:"kind,omitempty" wide:"1"`
 	KindTitle string `json:"kind_title,omitempty" show:"json"`
-	Model     string `json:"model,omitempty" show:"json" doc:"Its vendor and model, if its declaration or the list of zigbee2mqtt has them."`
+	Model     string `json:"model,omitempty" show:"json" doc:"Vendor and model, if given in the discovery message or the zigbee2mqtt device list."`
 	Role      string `json:"role,omitempty" doc:"The first role of its user."`
 	User      string `json:"user,omitempty" wide:"1"`
-	ClientID  string `json:"client_id,omitempty" wide:"1" doc:"Of its last connection."`
-	Address   string `json:"address,omitempty" doc:"Of its last connection."`
+	ClientID  string `json:"client_id,omitempty" wide:"1" doc:"Client ID of the last connection."`
+	Address   string `json:"address,omitempty" doc:"Address of the last connection."`
 
 	Parent         string `json:"parent,omitempty" wide:"1" doc:"The id of the user that it shares with others, or of its gateway."`
 	ParentName     string `json:"parent_name,omitempty" show:"json"`
-	Group          bool   `json:"group,omitempty" wide:"1" doc:"It is a user with several clients. They count as devices, and it does not."`
+	Group          bool   `json:"group,omitempty" wide:"1" doc:"This is a user with several clients. The clients count as devices; the user does not."`
 	Children       int    `json:"children,omitempty" wide:"1"`
 	ChildrenOnline int    `json:"children_online,omitempty" wide:"1"`
-	More           int    `json:"more,omitempty" show:"json" doc:"How many further children the list leaves out: those of its parent if it follows that, and otherwise its own."`
+	More           int    `json:"more,omitempty" show:"json" doc:"Number of children omitted from the list: the parent's if this row follows its parent, otherwise this device's."`
 
-	Bell  bool   `json:"bell,omitempty" wide:"1" doc:"A probe watches it."`
+	Bell  bool   `json:"bell,omitempty" wide:"1" doc:"A probe watches the device."`
 	Probe string `json:"probe,omitempty" wide:"1"`
-	Limit int64  `json:"limit,omitempty" unit:"seconds" wide:"1" doc:"How long the probe lets it be silent or offline, in seconds."`
-	Usual int64  `json:"usual_period,omitempty" unit:"seconds" wide:"1" doc:"The usual time between its messages in seconds, if it is known."`
-	Topic string `json:"topic,omitempty" wide:"1" doc:"Where zigbee2mqtt sends its messages, or where the probe hears it."`
+	Limit int64  `json:"limit,omitempty" unit:"seconds" wide:"1" doc:"How long the probe allows the device to be silent or offline, in seconds."`
+	Usual int64  `json:"usual_period,omitempty" unit:"seconds" wide:"1" doc:"The usual time between its messages in seconds, if known."`
+	Topic string `json:"topic,omitempty" wide:"1" doc:"The topic on which zigbee2mqtt publishes the device's messages, or on which the probe hears it."`
 
-	Waiting  int    `json:"waiting,omitempty" doc:"Messages that wait for it."`
-	Messages uint64 `json:"messages,omitempty" wide:"1" doc:"Messages from it since it connected. A cluster knows this of the 1000 busiest clients of each node."`
+	Waiting  int    `json:"waiting,omitempty" doc:"Number of queued messages."`
+	Messages uint64 `json:"messages,omitempty" wide:"1" doc:"Messages published since the device connected. In a cluster, this is known for the 1000 busiest clients of each node."`
 
 	Latest []DeviceValue `json:"latest,omitempty" below:"1" doc:"Up to three of its latest values, if values is set."`
-	Day    *DeviceLine   `json:"day,omitempty" show:"json" doc:"Its last 24 hours, if values is set and the history has its connections."`
+	Day    *DeviceLine   `json:"day,omitempty" show:"json" doc:"The device's last 24 hours, if values is set and the history has its connections."`
 }
 
 // InWords returns the row that a terminal shows.

@@ -72,7 +72,7 @@ func coverNetwork(p *monitorpart.ProbeParams, e *entry, in *watchIn) error {
 		p.Name = cmp.Or(in.Filter, "home") + ": " + in.All
 		p.Subscribe = cmp.Or(in.Filter, probe.WholeHome)
 	case e.gatewayBase() == "":
-		return api.BadRequest("all: "+fault.Quote(e.name)+" is no zigbee2mqtt gateway", "leave the device out, to cover the whole home")
+		return api.BadRequest("all: "+fault.Quote(e.name)+" is not a zigbee2mqtt gateway", "omit the device to cover the whole home")
 	default:
 		p.Name = e.name + ": " + in.All
 		p.Subscribe = cmp.Or(in.Filter, e.gatewayBase()+"#")
@@ -100,8 +100,8 @@ func (e *entry) gatewayBase() string {
 // coverValue makes p a rule for one value of a device, or for that value of all devices on a filter.
 func (a *API) coverValue(ctx context.Context, s *api.Server, p *monitorpart.ProbeParams, e *subject, in *watchIn) error {
 	if in.Silent != "" && e.source == fromZigbee {
-		return api.BadRequest("silent: zigbee2mqtt repeats old values in each message, so a value never looks old",
-			"leave out value, to watch the whole device")
+		return api.BadRequest("silent: zigbee2mqtt repeats old values in each message, so a value never looks stale",
+			"omit value to watch the whole device")
 	}
 	t, err := a.timeline(ctx, s, &timelineIn{deviceIn: deviceIn{e.id()}, Period: day, All: true})
 	if err != nil {
@@ -127,8 +127,8 @@ func (a *API) coverValue(ctx context.Context, s *api.Server, p *monitorpart.Prob
 		return coverDeclared(p, &v)
 	}
 	if !topic.Match(in.Filter, v.Topic) {
-		return api.BadRequest("filter: it does not match "+fault.Quote(v.Topic)+", where the device sends the value",
-			"put + in place of the device's name in "+fault.Quote(v.Filter))
+		return api.BadRequest("filter: does not match "+fault.Quote(v.Topic)+", where the device publishes the value",
+			"replace the device name with + in "+fault.Quote(v.Filter))
 	}
 	return nil
 }
@@ -158,8 +158,8 @@ func (a *API) valueForRule(shown []DeviceSeries, x *subject, in *watchIn) (Devic
 			return other, nil
 		}
 	}
-	return v, api.BadRequest("filter: the device's declaration converts "+fault.Quote(v.Name)+", so a rule covers only this device",
-		"leave out filter")
+	return v, api.BadRequest("filter: the discovery message converts "+fault.Quote(v.Name)+", so a rule covers only this device",
+		"omit filter")
 }
 
 // coverDeclared adapts a rule for one value, if that is declared.
@@ -169,7 +169,7 @@ func coverDeclared(p *monitorpart.ProbeParams, v *DeviceSeries) error {
 	}
 	if v.Raw && p.Silent == "" {
 		return api.BadRequest("value: Myelin does not understand the template of "+fault.Quote(v.Name),
-			"`myelin ctl device timeline --all` shows the undeclared values of its sender")
+			"`myelin ctl device timeline --all` shows the publisher's values that have no discovery message")
 	}
 	p.Subscribe = v.entity.Topic
 	if p.Is == "" || !v.entity.IsBinary() {
@@ -201,11 +201,11 @@ func findValue(all []DeviceSeries, device, name string) (DeviceSeries, error) {
 	case len(found) == 1:
 		return found[0], nil
 	case len(found) > 1:
-		return DeviceSeries{}, api.BadRequest("value: "+fault.Quote(device)+" has several values "+fault.Quote(name),
+		return DeviceSeries{}, api.BadRequest("value: "+fault.Quote(device)+" has several values named "+fault.Quote(name),
 			"use one of "+names(found))
 	case len(all) == 0:
-		return DeviceSeries{}, api.BadRequest("value: the broker knows no value of "+fault.Quote(device),
-			"wait for its next message, or add a probe of the kind value with a topic and a field")
+		return DeviceSeries{}, api.BadRequest("value: the broker has no values for "+fault.Quote(device),
+			"wait for its next message, or add a value probe with a topic and a field")
 	}
 	return DeviceSeries{}, api.BadRequest("value: "+fault.Quote(device)+" has no value "+fault.Quote(name), "it has "+names(all))
 }
@@ -228,9 +228,9 @@ func checkCondition(v DeviceSeries, in *watchIn) error {
 	isBoolean := v.Value == "true" || v.Value == "false" // a text such as "off" may be one of many modes
 	switch {
 	case in.Above != "":
-		return api.BadRequest("above: "+fault.Quote(v.Name)+" is no number", hint+"; use is")
+		return api.BadRequest("above: "+fault.Quote(v.Name)+" is not a number", hint+"; use is")
 	case in.Below != "":
-		return api.BadRequest("below: "+fault.Quote(v.Name)+" is no number", hint+"; use is")
+		return api.BadRequest("below: "+fault.Quote(v.Name)+" is not a number", hint+"; use is")
 	case isBoolean && !isTruth(in.Is) && !slices.Contains([]string{"", "0", "1"}, in.Is):
 		return api.BadRequest("is: "+fault.Quote(v.Name)+" is either true or false", hint)
 	}

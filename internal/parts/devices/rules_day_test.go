@@ -370,20 +370,20 @@ func TestRulesThatCannotWorkAreRefused(t *testing.T) {
 		synctest.Wait()
 		h.mustStore(watchIn{Device: "boiler", Value: "Temperature", Above: "60"})
 		for want, in := range map[string]watchIn{
-			"it has Temperature, TempUnit":  {Device: "freezer", Value: "temp", Above: "1"},
-			"knows no value":                {Device: "cellar", Value: "battery", Below: "1"},
-			"there is no device":            {Device: "fridge"},
-			"value is missing":              {Device: "freezer", Above: "1"},
-			"a condition is missing":        {Device: "freezer", Value: "Temperature"},
-			"above: ":                       {Device: "freezer", Value: "Temperature", Above: "warm"},
-			"already exists":                {Device: "boiler", Value: "Temperature", Above: "70"},
-			"it does not match":             {Device: "freezer", Value: "Temperature", Above: "1", Filter: "tele/+/STATE"},
-			"true now, which means closed":  {Device: "door", Value: "contact", Is: "open"},
-			"is no number":                  {Device: "door", Value: "contact", Below: "1"},
-			"zigbee2mqtt repeats":           {Device: "door", Value: "battery", Silent: "1h"},
-			"is no zigbee2mqtt gateway":     {Device: "freezer", All: "detectors"},
-			"use detectors or batteries":    {Device: "zigbee", All: "leaks"},
-			"has its own values and limits": {Device: "zigbee", All: "batteries", Below: "10"},
+			"it has Temperature, TempUnit": {Device: "freezer", Value: "temp", Above: "1"},
+			"has no values for":            {Device: "cellar", Value: "battery", Below: "1"},
+			"there is no device":           {Device: "fridge"},
+			"value is missing":             {Device: "freezer", Above: "1"},
+			"a condition is missing":       {Device: "freezer", Value: "Temperature"},
+			"above: ":                      {Device: "freezer", Value: "Temperature", Above: "warm"},
+			"already exists":               {Device: "boiler", Value: "Temperature", Above: "70"},
+			"filter: does not match":       {Device: "freezer", Value: "Temperature", Above: "1", Filter: "tele/+/STATE"},
+			"true now, which means closed": {Device: "door", Value: "contact", Is: "open"},
+			"is not a number":              {Device: "door", Value: "contact", Below: "1"},
+			"zigbee2mqtt repeats":          {Device: "door", Value: "battery", Silent: "1h"},
+			"is not a zigbee2mqtt gateway": {Device: "freezer", All: "detectors"},
+			"use detectors or batteries":   {Device: "zigbee", All: "leaks"},
+			"predefined values and limits": {Device: "zigbee", All: "batteries", Below: "10"},
 		} {
 			_, err := h.store(in)
 			if p := api.ProblemOf(err); !strings.Contains(p.Detail+"; "+p.Hint, want) {

@@ -10,10 +10,10 @@ import (
 
 // Stranger is a refused client that is not a known device.
 type Stranger struct {
-	ClientID  string        `json:"client_id,omitempty" doc:"Absent if it has none, or has used several."`
+	ClientID  string        `json:"client_id,omitempty" doc:"Absent if the client sent no client ID or used several."`
 	User      string        `json:"user,omitempty"`
-	Host      string        `json:"host" doc:"Its address, without the port."`
-	Attention bool          `json:"attention,omitempty" doc:"It needs attention, by the rule for devices."`
+	Host      string        `json:"host" doc:"The client's address, without the port."`
+	Attention bool          `json:"attention,omitempty" doc:"The client needs attention, by the same criteria as devices."`
 	Problem   DeviceProblem `json:"problem"`
 }
 

@@ -15,31 +15,31 @@ import (
 
 // summary describes the whole fleet, regardless of a list's filters.
 type summary struct {
-	Roles  []DeviceRole  `json:"roles,omitempty" doc:"The 20 most frequent first roles, without dormant devices. Only for administrators."`
-	Causes []DeviceCause `json:"causes,omitempty" doc:"Why devices need attention, the worst first; at most 20, but all hazards."`
+	Roles  []DeviceRole  `json:"roles,omitempty" doc:"The 20 most frequent first roles, excluding dormant devices. Only for administrators."`
+	Causes []DeviceCause `json:"causes,omitempty" doc:"Why devices need attention, most severe first; at most 20, but hazards are always included."`
 	Common *DevicesAlike `json:"common,omitempty" doc:"What the devices that need attention have in common, if there are at least 3."`
-	Outage *DevicesAlike `json:"outage,omitempty" doc:"The most devices that went offline together in the last 24 hours, and still are. Those whose connections broke count first."`
+	Outage *DevicesAlike `json:"outage,omitempty" doc:"The largest group of devices that went offline together in the last 24 hours and are still offline. Dropped connections take precedence."`
 
 	Dormant DeviceCounts `json:"dormant,omitzero" doc:"The dormant devices of the whole list."`
 
-	Findings  int        `json:"findings,omitempty" doc:"Number of all findings that trouble lists, also those that need no attention, without health checks."`
-	Strangers []Stranger `json:"strangers,omitempty" doc:"Clients that were refused in the last hour, and are no devices; at most 100."`
+	Findings  int        `json:"findings,omitempty" doc:"Number of findings that trouble lists, including findings that need no attention but excluding health checks."`
+	Strangers []Stranger `json:"strangers,omitempty" doc:"Clients that were refused in the last hour and are not listed as devices; at most 100."`
 }
 
 // DeviceRole counts the devices of a role.
 type DeviceRole struct {
-	Role string `json:"role" doc:"Empty: the devices without one."`
+	Role string `json:"role" doc:"Empty: devices without a role."`
 	DeviceCounts
 }
 
 // DevicesAlike says what some devices have in common.
 type DevicesAlike struct {
 	Count  int           `json:"count"`
-	From   time.Time     `json:"from,omitzero" doc:"When the first of them went offline. Absent if they did not go together."`
-	To     time.Time     `json:"to,omitzero" doc:"When the last of them did."`
+	From   time.Time     `json:"from,omitzero" doc:"When the first of them went offline. Absent if they did not go offline together."`
+	To     time.Time     `json:"to,omitzero" doc:"When the last of them went offline."`
 	Cause  string        `json:"cause,omitempty" doc:"Why most of them went offline."`
 	Role   string        `json:"role,omitempty" doc:"The role of most of them. Only for administrators."`
-	Traits []DeviceTrait `json:"traits,omitempty" doc:"What most of them have, and few of the others."`
+	Traits []DeviceTrait `json:"traits,omitempty" doc:"Traits shared by most of these devices and few others."`
 	cutOff bool          // an outage of devices that were cut off
 }
 
@@ -47,8 +47,8 @@ type DevicesAlike struct {
 type DeviceTrait struct {
 	Kind    string  `json:"kind" doc:"attribute, role, network, user, or location (of the probe)."`
 	Value   string  `json:"value"`
-	Percent float64 `json:"percent" doc:"Of these devices."`
-	Others  float64 `json:"others_percent" doc:"Of the other devices."`
+	Percent float64 `json:"percent" doc:"Percentage of these devices."`
+	Others  float64 `json:"others_percent" doc:"Percentage of the other devices."`
 }
 
 // leavesOut reports whether a device that went offline during the outage x does not belong to it.

@@ -20,19 +20,19 @@ import (
 
 type timelineIn struct {
 	deviceIn
-	Period time.Duration `query:"period" def:"24h" doc:"How far back it reaches, up to 366d."`
-	All    bool          `query:"all" doc:"Show all values, also settings and such as the uptime. The first 200 have their past."`
+	Period time.Duration `query:"period" def:"24h" doc:"How far back the timeline goes, up to 366d."`
+	All    bool          `query:"all" doc:"Show all values, including settings and diagnostics such as uptime. The first 200 include their history."`
 }
 
 // DeviceTimeline has the connections and the values of a device on one time axis.
 type DeviceTimeline struct {
 	From       time.Time      `json:"from"`
 	To         time.Time      `json:"to"`
-	History    bool           `json:"history" doc:"The broker keeps a history. Otherwise there are only retained messages, and those that came since the last request."`
+	History    bool           `json:"history" doc:"The broker keeps a history. Otherwise only retained messages and messages since the last request are available."`
 	Line       *DeviceLine    `json:"line,omitempty" doc:"Absent if the history does not have its connections."`
 	Values     []DeviceSeries `json:"values" doc:"At most six, unless all is set. Alarms come first."`
-	Total      int            `json:"total" doc:"Number of all values."`
-	Incomplete string         `json:"incomplete,omitempty" doc:"Why something may be missing."`
+	Total      int            `json:"total" doc:"Total number of values."`
+	Incomplete string         `json:"incomplete,omitempty" doc:"Why the result may be incomplete."`
 }
 
 const (
@@ -72,7 +72,7 @@ func (a *API) timeline(request context.Context, s *api.Server, in *timelineIn) (
 		}
 		t.Incomplete = cmp.Or(t.Incomplete, a.history.Incomplete(h, t.From, t.To))
 		if c.sampled {
-			t.Incomplete = cmp.Or(t.Incomplete, "older messages of this busy period are sampled, so a short peak may be missing")
+			t.Incomplete = cmp.Or(t.Incomplete, "older messages in this busy period are sampled, so a short peak may be missing")
 		}
 		t.Values = append(rest, c.finish()...)
 	}
@@ -163,7 +163,7 @@ func (t DeviceTimeline) Text() string {
 		fmt.Fprintf(&text, "\n--all shows all %d values\n", t.Total)
 	}
 	if t.Line != nil {
-		fmt.Fprintf(&text, "\nonline for %v %% of the time that is known\n", t.Line.Online)
+		fmt.Fprintf(&text, "\nonline for %v %% of the time with a known state\n", t.Line.Online)
 		for _, g := range t.Line.Gaps {
 			state := "offline"
 			if g.Unknown {

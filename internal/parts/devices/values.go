@@ -20,22 +20,22 @@ import (
 
 // DeviceValue is the newest value of a quantity that a device reports.
 type DeviceValue struct {
-	Name  string    `json:"name" doc:"Its declared name. Otherwise the field, or for a payload that is only a value a level of its topic. Equal names begin with the part in which their topics or fields differ."`
+	Name  string    `json:"name" doc:"The name from the discovery message. Otherwise the field name or, if the payload is a bare value, a topic level. Duplicate names are prefixed with the part of the topic or field that differs."`
 	Value string    `json:"value"`
 	Topic string    `json:"topic"`
 	At    time.Time `json:"at"`
 
-	Path   string `json:"path,omitempty" show:"json" doc:"Where the payload on this topic has the value."`
+	Path   string `json:"path,omitempty" show:"json" doc:"Path of the value in the payload on this topic."`
 	Filter string `json:"filter" show:"json" doc:"For a rule: matches all topics on which the device reports the value."`
 	Field  string `json:"field,omitempty" show:"json" doc:"For a rule: the path without a vendor's envelope. Absent if the value is the whole payload. A discovered value without a unique path has its key here."`
 	Key    string `json:"key,omitempty" show:"json" doc:"Identifies a discovered value. A rule with this as its field compares the result of the template."`
 
 	Label   string `json:"label" show:"json" doc:"A readable form of the name, as the web UI shows it. Rules do not accept it."`
-	Unit    string `json:"unit,omitempty" show:"json" doc:"Only if a declaration, the payload or the list of zigbee2mqtt states it, or if it is fixed in Tasmota or Shelly."`
+	Unit    string `json:"unit,omitempty" show:"json" doc:"Present only if a discovery message, the payload or the zigbee2mqtt device list specifies it, or if it is fixed in Tasmota or Shelly."`
 	Meaning string `json:"meaning,omitempty" show:"json" doc:"What the value stands for, such as closed for true."`
-	Low     bool   `json:"low,omitempty" show:"json" doc:"The value says that the battery is low."`
-	Alarm   bool   `json:"alarm,omitempty" show:"json" doc:"The value says that there is smoke, gas, carbon monoxide or a leak."`
-	Raw     bool   `json:"raw,omitempty" show:"json" doc:"The value is the whole payload, because Myelin does not understand its declared template."`
+	Low     bool   `json:"low,omitempty" show:"json" doc:"The value indicates a low battery."`
+	Alarm   bool   `json:"alarm,omitempty" show:"json" doc:"The value indicates smoke, gas, carbon monoxide or a leak."`
+	Raw     bool   `json:"raw,omitempty" show:"json" doc:"The value is the whole payload, because Myelin does not understand its discovery template."`
 }
 
 // InWords returns the row that a terminal shows.
@@ -83,8 +83,8 @@ type DeviceSeries struct {
 	Numeric bool        `json:"numeric,omitempty"`
 	Min     *float64    `json:"min,omitempty"`
 	Max     *float64    `json:"max,omitempty"`
-	Points  [][]float64 `json:"points,omitempty" show:"json" doc:"Of a number: up to about 500 pairs of Unix milliseconds and the value, in order, with the peaks."`
-	Changes []int64     `json:"changes,omitempty" show:"json" doc:"Of a text: up to about 300 times at which it changed, in Unix milliseconds."`
+	Points  [][]float64 `json:"points,omitempty" show:"json" doc:"For a number: up to about 500 pairs of Unix milliseconds and the value, in order, including peaks."`
+	Changes []int64     `json:"changes,omitempty" show:"json" doc:"For text: up to about 300 times at which it changed, in Unix milliseconds."`
 	Usual   int64       `json:"usual_period,omitempty" show:"json" doc:"The time between its updates in seconds, if they are regular. Absent behind zigbee2mqtt, which repeats old values."`
 
 	entity     *declared.Entity // nil unless it is declared

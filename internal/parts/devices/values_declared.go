@@ -34,7 +34,7 @@ func (a *API) shownValues(some ...*subject) []shown {
 			all[i].incomplete = ""
 		}
 		if x.declarations.IsIncomplete(current.Sender{Client: x.ID, User: x.User}) {
-			all[i].incomplete = "its declarations fill the room that the broker has for them, so devices and values may be missing"
+			all[i].incomplete = "the device's discovery messages fill the memory available for them, so devices and values may be missing"
 		}
 	}
 	return all
@@ -150,7 +150,7 @@ func (a *API) unreadDeclaration(x *subject, shown []DeviceSeries) string {
 			continue
 		}
 		e := entities[0]
-		text := fmt.Sprintf("the declared value %q has not appeared in the messages on %q", e.Name, s.Topic)
+		text := fmt.Sprintf("the discovered value %q has not appeared in messages on %q", e.Name, s.Topic)
 		if e.Template != "" {
 			text += fmt.Sprintf("; its template is %.100q", e.Template)
 		}

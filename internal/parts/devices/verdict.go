@@ -15,17 +15,17 @@ import (
 type DeviceProblem struct {
 	Text        string    `json:"text" doc:"What the broker saw."`
 	Detail      string    `json:"detail,omitempty" doc:"For an alert: the text, without saying that the device is offline or silent."`
-	Usually     string    `json:"usually,omitempty" doc:"What usually causes that. It is a guess."`
-	Count       uint64    `json:"count,omitempty" doc:"Connections, or messages."`
-	AtLeast     bool      `json:"at_least,omitempty" doc:"The broker may have forgotten earlier ones."`
+	Usually     string    `json:"usually,omitempty" doc:"The usual cause. This is a guess."`
+	Count       uint64    `json:"count,omitempty" doc:"Number of connections or messages."`
+	AtLeast     bool      `json:"at_least,omitempty" doc:"The count is a lower bound, because the broker may have discarded earlier events."`
 	Since       time.Time `json:"since,omitzero"`
 	Last        time.Time `json:"last,omitzero"`
 	Reason      string    `json:"reason,omitempty" doc:"The name of the MQTT 5 reason code, or why messages were dropped."`
-	Topic       string    `json:"topic,omitempty" doc:"Of the denied will, or of the last message."`
-	Title       string    `json:"title,omitempty" doc:"The words that follow the device's name, such as: cannot connect."`
+	Topic       string    `json:"topic,omitempty" doc:"Topic of the denied will or of the last message."`
+	Title       string    `json:"title,omitempty" doc:"The phrase that follows the device's name, such as: cannot connect."`
 	Particulars string    `json:"particulars,omitempty" doc:"A sentence that follows the text."`
 	Critical    bool      `json:"critical,omitempty"`
-	Denied      bool      `json:"denied,omitempty" doc:"The access rules have denied the topic."`
+	Denied      bool      `json:"denied,omitempty" doc:"The ACL denied the topic."`
 }
 
 // facts returns what is known about the device, as input for judge.Device.

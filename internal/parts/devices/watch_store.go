@@ -18,16 +18,16 @@ const watchInterval = 30 * time.Second
 type watchIn struct {
 	Device   string `json:"device,omitempty" use:"arg" doc:"Name or id of a listed device."`
 	User     string `json:"user,omitempty" doc:"Instead of device: the name of a stored user."`
-	Silent   string `json:"silent,omitempty" doc:"How long the device may be offline, or with value how long that may not be updated. Empty: 25h behind a gateway without availability, not at all for a user of a known kind, and otherwise 1h."`
-	Value    string `json:"value,omitempty" doc:"Name of one of its values, as its timeline shows it. It needs above, below, is or silent."`
+	Silent   string `json:"silent,omitempty" doc:"Maximum time offline or, if value is set, between updates of that value. Empty: 25h behind a gateway without availability, no grace period for a user of a known kind, and otherwise 1h."`
+	Value    string `json:"value,omitempty" doc:"Name of a device value, as shown in the timeline. Requires above, below, is or silent."`
 	Above    string `json:"above,omitempty" doc:"Alert if the value is above this number."`
 	Below    string `json:"below,omitempty" doc:"Alert if the value is below this number."`
-	Is       string `json:"is,omitempty" doc:"Alert if the value is this, such as true."`
-	For      string `json:"for,omitempty" doc:"With above, below or is: how long that must last, such as 10m. Empty: alert at once."`
-	All      string `json:"all,omitempty" doc:"detectors alerts for smoke, gas, carbon monoxide and leaks, and batteries for low batteries. It covers the whole home, or the network of a named zigbee2mqtt gateway. detectors also watches their gateways, and each detector whose gateway reports its availability."`
+	Is       string `json:"is,omitempty" doc:"Alert if the value equals this, such as true."`
+	For      string `json:"for,omitempty" doc:"With above, below or is: how long the condition must last, such as 10m. Empty: alert immediately."`
+	All      string `json:"all,omitempty" doc:"detectors alerts on smoke, gas, carbon monoxide and leaks; batteries alerts on low batteries. The rule covers the whole home, or the network of a named zigbee2mqtt gateway. detectors also watches their gateways, and each detector whose gateway reports its availability."`
 	Filter   string `json:"filter,omitempty" doc:"With value or all: the rule covers all devices on this topic filter."`
 	Severity string `json:"severity,omitempty" doc:"With value or all: critical or warning. Empty: critical, but warning for batteries."`
-	Interval string `json:"interval,omitempty" doc:"Time between two runs. Empty: 30s, and 10s for a rule on values."`
+	Interval string `json:"interval,omitempty" doc:"Time between runs. Empty: 30s, or 10s for a value rule."`
 	Replace  bool   `json:"replace,omitempty" doc:"Replace the device's watch, or its rule with the same value and kind of condition."`
 }
 
@@ -37,15 +37,15 @@ func (in *watchIn) Check() error {
 	case in.Device+in.User+in.All == "":
 		return api.BadRequest("device is missing", "`myelin ctl device list` lists them")
 	case in.Device != "" && in.User != "":
-		return api.BadRequest("user: it stands instead of device", "give only one of them")
+		return api.BadRequest("user: cannot be combined with device", "specify only one of them")
 	case in.All != "" && gatewayRules[in.All] == "":
-		return api.BadRequest("all: "+fault.Quote(in.All)+" is not possible", "use detectors or batteries")
+		return api.BadRequest("all: "+fault.Quote(in.All)+" is not valid", "use detectors or batteries")
 	case in.All != "" && in.Value+in.Above+in.Below+in.Is+in.Silent != "":
-		return api.BadRequest("all: it has its own values and limits", "leave out value, above, below, is and silent")
+		return api.BadRequest("all: uses predefined values and limits", "omit value, above, below, is and silent")
 	case in.All+in.Value == "" && in.Above+in.Below+in.Is+in.For+in.Filter+in.Severity != "":
 		return api.BadRequest("value is missing", "`myelin ctl device timeline` shows the names of a device's values")
 	case in.Value != "" && in.Above+in.Below+in.Is+in.Silent == "":
-		return api.BadRequest("value: a condition is missing", "give above, below, is or silent")
+		return api.BadRequest("value: a condition is missing", "specify above, below, is or silent")
 	}
 	return nil
 }
@@ -98,15 +98,15 @@ func (a *API) storeWatchOrRule(ctx context.Context, s *api.Server, in *watchIn) 
 			return none, err
 		}
 		if e.isAtOtherBroker() {
-			return none, api.BadRequest("device: "+fault.Quote(e.name)+" is at another broker",
+			return none, api.BadRequest("device: "+fault.Quote(e.name)+" is on another broker",
 				"the probe "+fault.Quote(e.probe.Probe)+" watches it there")
 		}
 		if in.Value != "" || in.All != "" {
 			return a.ruleFor(ctx, s, r, e, in)
 		}
 		if e.source == fromDeclaration && !a.values.HearsAny(e.declared().topics) {
-			return none, api.BadRequest("device: the broker does not follow the messages of "+fault.Quote(e.name),
-				"add its topics to history.topics, or give value and silent")
+			return none, api.BadRequest("device: the broker does not track the messages of "+fault.Quote(e.name),
+				"add its topics to history.topics, or specify value and silent")
 		}
 		p := a.watchOf(r, e)
 		p.Interval = cmp.Or(in.Interval, watchInterval.String())

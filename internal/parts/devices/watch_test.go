@@ -184,7 +184,7 @@ func TestWatchesThroughADay(t *testing.T) {
 		h.live(24 * 60)
 
 		faults := map[*virtualDevice]string{
-			lamp: "within its keep alive", secondGateway: "within its keep alive", sleeper: ": disconnected",
+			lamp: "within the keep-alive interval", secondGateway: "within the keep-alive interval", sleeper: ": disconnected",
 			bulb: "its gateway says that it is offline", gate: "its gateway is offline", door: "has been silent",
 		}
 		for d := range faults {

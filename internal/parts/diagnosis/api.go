@@ -35,19 +35,19 @@ func (a *API) operations() []api.Operation {
 				"Rates are collected from the first request until half a minute after the last one.", a.topics),
 		api.Op("topic-history", get, "/topics/history", api.Read,
 			"Show numeric payload values for selected topics over time. "+
-				"They are collected from the first request until five minutes after the last one.", a.topicHistory),
+				"Values are collected from the first request until five minutes after the last one.", a.topicHistory),
 		api.Op("topic-messages", get, "/topics/messages", api.Read,
 			"List the last 20 messages on a topic with their properties, newest first. "+
-				"They are collected from the first request on, as long as requests follow.", a.topicMessages),
+				"Messages are collected from the first request for as long as requests continue.", a.topicMessages),
 		api.Op("flows", get, "/flows", api.Read,
 			"Show message flows and rates between publishers, topics and subscribers. "+
-				"They are collected from the first request until half a minute after the last one.", a.flows),
+				"Flows are collected from the first request until half a minute after the last one.", a.flows),
 		api.Op("publishers", get, "/publishers", api.Read,
 			"List clients that publish repeatedly, starting with those that have gone silent. "+
 				"Up to 10,000 are collected from the first request until half a minute after the last one.", a.publishers),
 		api.Op("why", get, "/why", api.Admin,
-			"Explain why a client cannot connect, does not get the messages of a topic, or gets them twice, the most likely cause "+
-				"first. It looks at what subscriber and publisher have done recently, on all nodes.", a.why),
+			"Explain why a client cannot connect, does not receive messages on a topic, or receives them twice, most likely cause "+
+				"first. The diagnosis uses recent subscriber and publisher activity on all nodes.", a.why),
 		api.Op("tap", get, "/tap", api.Admin,
 			"Show client packets in real time, even on TLS connections. Passwords and tokens are hidden.",
 			a.tapPackets).With(api.Tapping),

@@ -26,15 +26,15 @@ type Flows struct {
 
 // FlowRow is a client, a topic, or a group of either. Rates are averages over the last minute at most.
 type FlowRow struct {
-	Name     string  `json:"name" doc:"Client identifier, or topic name. For several, a star stands for what differs, or it is a topic filter. Empty: all others."`
+	Name     string  `json:"name" doc:"Client ID or topic name. For a group: a topic filter, or a name with * for the part that differs. Empty: all others."`
 	Members  int     `json:"members" doc:"Number of clients or topics."`
-	About    bool    `json:"about" doc:"members is an estimate."`
+	About    bool    `json:"about" doc:"Whether members is an estimate."`
 	RateIn   float64 `json:"rate_in" doc:"Messages per second to this row."`
 	RateOut  float64 `json:"rate_out" doc:"Messages per second from this row."`
 	BytesIn  float64 `json:"bytes_in" doc:"Payload bytes per second to this row."`
 	BytesOut float64 `json:"bytes_out" doc:"Payload bytes per second from this row."`
 	Lost     float64 `json:"lost" doc:"Messages per second that were refused from a publisher, or lost on the way to a subscriber."`
-	Waiting  int     `json:"waiting" doc:"Messages in the queues of a subscriber that loses some."`
+	Waiting  int     `json:"waiting" doc:"Queued messages of a subscriber that is losing messages."`
 }
 
 // FlowBand is the traffic between two rows of Flows. The rows are identified by their zero-based indexes.
@@ -47,10 +47,10 @@ type FlowBand struct {
 }
 
 type flowsIn struct {
-	Open string `query:"open" def:"none" enum:"none,publishers,topics,subscribers" doc:"Show what is in one row of this column."`
-	Row  string `query:"row" doc:"Name of this row. Empty: the others."`
+	Open string `query:"open" def:"none" enum:"none,publishers,topics,subscribers" doc:"Expand one row of this column."`
+	Row  string `query:"row" doc:"Name of the row to expand. Empty: the row for all others."`
 
-	HideProbes bool `query:"hide_probes" def:"true" doc:"Leave out Myelin's own clients: probes, the history, sinks, bridges and ctl."`
+	HideProbes bool `query:"hide_probes" def:"true" doc:"Exclude Myelin's own clients: probes, the history, sinks, bridges and ctl."`
 }
 
 func (a *API) flows(_ context.Context, s *api.Server, in *flowsIn) (Flows, error) {

@@ -14,9 +14,9 @@ import (
 // PublisherInfo is a client that has published repeatedly.
 type PublisherInfo struct {
 	Client string    `json:"client_id"`
-	Silent bool      `json:"silent" doc:"It has sent nothing for three times its longest pause, and for at least 10 seconds."`
-	Heard  time.Time `json:"heard" doc:"When its last message came."`
-	Period float64   `json:"usual_period" doc:"Average seconds between its messages. Those within half a second count as one."`
+	Silent bool      `json:"silent" doc:"The client has sent nothing for three times its longest pause, and for at least 10 seconds."`
+	Heard  time.Time `json:"heard" doc:"Time of the last message."`
+	Period float64   `json:"usual_period" doc:"Average seconds between messages. Messages within half a second count as one."`
 }
 
 // PublisherList is a list of publishers. It is empty while only a sample of the broker's messages is being observed.
@@ -28,13 +28,13 @@ type PublisherList struct {
 // Note returns a remark about the list, or "".
 func (l PublisherList) Note() string {
 	if l.Sampled > 1 {
-		return "there are too many messages to follow each client"
+		return "there are too many messages to track each client"
 	}
 	return sampleNote(l.Sample)
 }
 
 type publishersIn struct {
-	Match string `query:"match" doc:"Only those with this text in their client identifier, ignoring case."`
+	Match string `query:"match" doc:"Only clients with this text in their client ID, ignoring case."`
 	api.Paging
 }
 

@@ -32,10 +32,10 @@ func TestWhyCounts(t *testing.T) {
 	stay := func(*actor) {}
 	invalid := func(a *actor) { a.sendBytes("\x30\x05\x00\x03b/+") }
 	checkAnswers(t, []wholeAnswer{
-		{name: "few breaks", play: connections(3, (*actor).drop), reasons: "unstable, no subscription", fact: `broke 3 times`},
-		{name: "breaks", play: connections(30, (*actor).drop), reasons: "unstable, no subscription", fact: `broke 30 times`},
-		{name: "takeovers", play: connections(30, stay), reasons: "same identifier, no subscription", fact: `broke 30 times`},
-		{name: "thrown out", play: connections(30, invalid), reasons: "disconnected, no subscription", fact: `broke 30 times`},
+		{name: "few breaks", play: connections(3, (*actor).drop), reasons: "unstable, no subscription", fact: `dropped 3 times`},
+		{name: "breaks", play: connections(30, (*actor).drop), reasons: "unstable, no subscription", fact: `dropped 30 times`},
+		{name: "takeovers", play: connections(30, stay), reasons: "same identifier, no subscription", fact: `dropped 30 times`},
+		{name: "thrown out", play: connections(30, invalid), reasons: "disconnected, no subscription", fact: `dropped 30 times`},
 		{name: "missed", reasons: "qos 0, absent", fact: `missed at least 8 messages`, play: func(s *stage) {
 			s.connect(durableHello("sub")).subscribe("a", 0).disconnect()
 			s.connect(cleanHello("pub")).report(20, 0)

@@ -35,15 +35,15 @@ func TestWhyItKeepsDropping(t *testing.T) {
 		"retained command": {func(s *stage) {
 			s.publishOnce(cleanHello("phone"), keptMessage)
 			repeat(func(s *stage, _ int) { s.connect(cleanHello("plug")).subscribe("a", 0).drop() })(s)
-		}, `last 3 times after the broker had sent it "a" \(2 bytes, retained\).*restart`},
+		}, `last 3 times after the broker sent the client "a" \(2 bytes, retained\).*restart`},
 		"wrong length": {repeat(func(s *stage, _ int) {
 			s.connect(helloWithKeepAlive(15)).sendBytes("\x30\x20\x00\x01a")
 			s.wait(time.Minute)
-		}), `did not complete it.*fewer bytes`},
+		}), `still incomplete.*fewer bytes`},
 		"new identifiers": {repeat(func(s *stage, round int) {
 			s.connect(cleanHello([]string{"a", "b", "c", "plug"}[round])).drop()
 			s.wait(time.Second)
-		}), `4 connections from .* each with a new client identifier`},
+		}), `4 connections from .* each with a new client ID`},
 		"live message": {repeat(func(s *stage, round int) {
 			plug := s.connect(cleanHello("plug")).subscribe("a", 0)
 			s.wait(time.Duration(round) * time.Minute)
@@ -67,18 +67,18 @@ func TestWhyItKeepsDropping(t *testing.T) {
 				plug.publish(plainMessage)
 			}
 			plug.drop()
-		}), `each time at the age of about 5 min.*timer`},
+		}), `each time after being connected for about 5 min.*timer`},
 		"proxy": {repeat(func(s *stage, round int) {
 			plug := s.connect(helloWithKeepAlive(300))
 			s.wait(time.Duration(round) * 20 * time.Second)
 			plug.publish(plainMessage)
 			s.wait(time.Minute)
 			plug.drop()
-		}), `each time after it had sent nothing for about (59|60) s.*proxy`},
+		}), `each time after the client had sent nothing for about (59|60) s.*proxy`},
 		"plug that hangs": {repeat(func(s *stage, _ int) {
 			s.connect(helloWithKeepAlive(15)).subscribe("command", 0).publish(plainMessage)
 			s.wait(time.Minute)
-		}), `broke 4 times; the last time: nothing came.*blocks`},
+		}), `dropped 4 times; most recently: no data received.*block`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -109,13 +109,13 @@ func TestWhyOfEndsWithATopic(t *testing.T) {
 	checkAnswers(t, []wholeAnswer{
 		{
 			name: "common message", reasons: "unstable, session ended, no session, subscribed again, delivered earlier",
-			fact: `had sent it "a"`,
+			fact: `sent the client "a"`,
 			play: func(s *stage) {
 				s.publishOnce(cleanHello("pub"), keptMessage)
 				repeat(func(s *stage, _ int) { s.connect(cleanHello("sub")).subscribe("a", 0).drop() })(s)
 			},
 		},
-		{name: "sleeper", reasons: "delivered, publisher disconnected, subscribed", fact: `cause: it sleeps`, play: sleepingSensor(15)},
+		{name: "sleeper", reasons: "delivered, publisher disconnected, subscribed", fact: `device sleeps`, play: sleepingSensor(15)},
 		{
 			name: "retained will", reasons: "will retained, delivered, will pending, subscribed, publisher reconnected",
 			fact: `is the will of pub, which has been online again.*it was the will of pub`,

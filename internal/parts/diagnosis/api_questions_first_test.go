@@ -74,6 +74,6 @@ var firstQuestions = []question{
 				s.wait(time.Second)
 			}
 		},
-		ask: whyIn{Client: "192.0.2.7"}, reason: "address", fact: `"reader"; the broker has refused "buoy"`,
+		ask: whyIn{Client: "192.0.2.7"}, reason: "address", fact: `"reader"; the broker refused "buoy"`,
 	},
 }

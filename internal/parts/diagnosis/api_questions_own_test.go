@@ -153,7 +153,7 @@ var ownQuestions = []question{
 			s.connect(cleanHello("sub")).subscribe("home/+/door", 0)
 			s.publishOnce(cleanHello("pub"), packet.Message{Topic: "home/hall/door "})
 		},
-		ask: whyIn{Client: "sub", Topic: "home/+/door"}, gets: "no", reason: "similar topic", fact: `"home/hall/door ".*blank`,
+		ask: whyIn{Client: "sub", Topic: "home/+/door"}, gets: "no", reason: "similar topic", fact: `"home/hall/door ".*a space`,
 	},
 	{
 		name: "near miss of a subscriber that has given up",
@@ -166,7 +166,7 @@ var ownQuestions = []question{
 			s.publishOnce(cleanHello("pub"), packet.Message{Topic: "a", Retain: true})
 			s.connect(cleanHello("sub")).subscribe("$share/g/a", 0).wants(0)
 		},
-		ask: whyIn{Client: "sub", Topic: "a"}, gets: "no", reason: "too early", fact: `shared subscription gets no retained`,
+		ask: whyIn{Client: "sub", Topic: "a"}, gets: "no", reason: "too early", fact: `shared subscription receives no retained`,
 	},
 	{
 		name: "will of a client that is still connected",
@@ -223,7 +223,7 @@ var ownQuestions = []question{
 			}
 			s.connect(durableHello("sub")).wants(5)
 		},
-		ask: whyIn{Client: "sub", Topic: "alarm"}, gets: "some", reason: "queue full", fact: `1096 messages.*not remember`,
+		ask: whyIn{Client: "sub", Topic: "alarm"}, gets: "some", reason: "queue full", fact: `1096 messages.*no record`,
 	},
 	{
 		name: "full queue refuses", options: broker.Options{Queue: broker.QueueOptions{MaxMessages: 2, Policy: broker.Refuse}},
@@ -276,7 +276,7 @@ var ownQuestions = []question{
 	},
 	{
 		name: "another publisher", play: sleepingSensor(0), ask: whyIn{Client: "sub", Topic: "a", Publisher: "sub"},
-		gets: "unknown", reason: "nothing published", fact: `none of the last messages`,
+		gets: "unknown", reason: "nothing published", fact: `none of the recent messages`,
 	},
 	{
 		name: "filter that is wider than the subscription",

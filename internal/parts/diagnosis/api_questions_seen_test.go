@@ -47,18 +47,18 @@ func TestWhyOfInterruptions(t *testing.T) {
 func TestWhySaysWhatWasSeen(t *testing.T) {
 	t.Parallel()
 	checkAnswers(t, []wholeAnswer{
-		{name: "no SUBSCRIBE", reasons: "no subscription", fact: `no SUBSCRIBE.*hint: usual cause: `, play: func(s *stage) {
+		{name: "no SUBSCRIBE", reasons: "no subscription", fact: `no record of a SUBSCRIBE.*hint: usual cause: `, play: func(s *stage) {
 			s.connect(cleanHello("sub"))
 		}},
-		{name: "no SUBSCRIBE before it left", reasons: "no session", fact: `no SUBSCRIBE`, play: func(s *stage) {
+		{name: "no SUBSCRIBE before it left", reasons: "no session", fact: `no record of a SUBSCRIBE`, play: func(s *stage) {
 			s.connect(cleanHello("sub")).disconnect()
 		}},
-		{name: "no second SUBSCRIBE", reasons: "session ended, reconnected", fact: `no SUBSCRIBE`, play: func(s *stage) {
+		{name: "no second SUBSCRIBE", reasons: "session ended, reconnected", fact: `no record of a SUBSCRIBE`, play: func(s *stage) {
 			s.connect(cleanHello("sub")).subscribe("a", 0).drop()
 			s.connect(cleanHello("sub"))
 		}},
 		{name: "refused SUBSCRIBE", rules: "topic read a",
-			reasons: "subscription refused, no subscription", fact: `has begun a new`, play: func(s *stage) {
+			reasons: "subscription refused, no subscription", fact: `started a new`, play: func(s *stage) {
 				s.connect(cleanHello("sub")).subscribe("b", 0)
 			}},
 		{name: "DUP", reasons: "delivered, publisher repeated, subscribed", fact: `with DUP\n  hint: usual cause: `, play: func(s *stage) {

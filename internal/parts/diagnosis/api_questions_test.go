@@ -20,7 +20,7 @@ var publicQuestions = []question{
 			s.connect(durableHello("desk")).subscribe("weather/oslo", 2).wants(0)
 		},
 		ask:    whyIn{Client: "desk", Topic: "weather/oslo"},
-		reason: "same identifier", fact: `identifier`,
+		reason: "same identifier", fact: `client ID`,
 	},
 	{
 		// A copied sketch has the identifier of an older board. The new board can publish, but commands miss it.
@@ -92,7 +92,7 @@ var publicQuestions = []question{
 			s.connect(durableHello("van")).subscribe("van/orders", 1).wants(0)
 		},
 		ask:    whyIn{Client: "van", Topic: "van/orders"},
-		reason: "too early", fact: `same identifier`,
+		reason: "too early", fact: `same client ID`,
 	},
 	{
 		// A person uses the retain flag as a queue, and a later subscriber gets only the last of four messages.

@@ -81,7 +81,7 @@ func TestWhyTwice(t *testing.T) {
 		}},
 		{
 			name: "DUP", reasons: "delivered, publisher repeated, subscribed, publisher reconnected",
-			fact: `connection 2 times.*pub has sent .* 2 times, again with DUP.*broke`,
+			fact: `connection 2 times.*pub sent .* 2 times, resending it with DUP.*dropped`,
 			play: func(s *stage) {
 				sub := listen(s)
 				s.connect(durableHello("pub")).sendBytes(firstAttempt).drop()
@@ -90,7 +90,7 @@ func TestWhyTwice(t *testing.T) {
 				sub.wants(2)
 			},
 		},
-		{name: "only DUP", reasons: "delivered, publisher repeated, subscribed", fact: `at least once.*no earlier`, play: func(s *stage) {
+		{name: "only DUP", reasons: "delivered, publisher repeated, subscribed", fact: `at least once.*an earlier`, play: func(s *stage) {
 			listen(s)
 			s.connect(durableHello("pub")).sendBytes(secondAttempt)
 		}},
@@ -186,9 +186,9 @@ func TestWhyOfAClientThatIsBack(t *testing.T) {
 	}
 	invalid := func(a *actor) { a.sendBytes("\x30\x05\x00\x03b/+") }
 	checkAnswers(t, []wholeAnswer{
-		{name: "broken", play: after((*actor).drop, 0), reasons: "delivered, subscribed, reconnected", fact: `yes.*once within.*broke`},
-		{name: "left", play: after((*actor).disconnect, 0), reasons: "delivered, subscribed, reconnected", fact: `its DISCONNECT`},
-		{name: "thrown out", play: after(invalid, time.Second), reasons: "delivered, disconnected, subscribed", fact: `it once.*again`},
+		{name: "broken", play: after((*actor).drop, 0), reasons: "delivered, subscribed, reconnected", fact: `yes.*once in the.*dropped`},
+		{name: "left", play: after((*actor).disconnect, 0), reasons: "delivered, subscribed, reconnected", fact: `a DISCONNECT`},
+		{name: "thrown out", play: after(invalid, time.Second), reasons: "delivered, disconnected, subscribed", fact: `client once.*again`},
 		{name: "long ago", play: after((*actor).drop, 2*time.Hour), reasons: "delivered, subscribed"},
 		{name: "not subscribed", reasons: "no subscription, disconnected", play: func(s *stage) {
 			invalid(s.connect(cleanHello("sub")))

@@ -16,20 +16,20 @@ import (
 )
 
 type tapIn struct {
-	Client   string        `query:"client" doc:"Only the packets of this client identifier."`
-	User     string        `query:"user" doc:"Only those of clients with this user name."`
-	Address  string        `query:"address" doc:"Only those of clients at this address or network, such as 10.0.0.7 or 10.0.0.0/8."`
+	Client   string        `query:"client" doc:"Only packets of the client with this ID."`
+	User     string        `query:"user" doc:"Only packets of clients with this user name."`
+	Address  string        `query:"address" doc:"Only packets of clients at this address or network, such as 10.0.0.7 or 10.0.0.0/8."`
 	Topic    string        `query:"topic" doc:"Only messages that match this topic filter, their acknowledgements, and subscriptions to it."`
 	Filter   string        `query:"filter" doc:"Only packets for which this expression is true, such as type == PUBLISH && qos > 0."`
 	Payloads bool          `query:"payloads" doc:"Show payloads. Otherwise they are overwritten with asterisks."`
 	Fields   bool          `query:"fields" doc:"Show all fields of each packet, with their bytes."`
-	JSON     bool          `query:"json" doc:"Answer with an object per line."`
-	PcapNG   bool          `query:"pcapng" doc:"Answer with a capture that Wireshark can read while it grows: --pcapng | wireshark -k -i -"`
-	Rate     int           `query:"rate" def:"5000" doc:"Show at most so many packets a second, up to 5000. Further ones are counted."`
+	JSON     bool          `query:"json" doc:"Output one JSON object per line."`
+	PcapNG   bool          `query:"pcapng" doc:"Output a capture that Wireshark can read live: --pcapng | wireshark -k -i -"`
+	Rate     int           `query:"rate" def:"5000" doc:"Maximum packets shown per second, up to 5000. The rest are only counted."`
 	Period   time.Duration `query:"period" def:"10m" doc:"Stop after this time, at most 1h."`
 	Size     int64         `query:"size" def:"100000000" unit:"bytes" doc:"Stop after this many bytes of packets, at most 1 GB."`
 
-	HideProbes bool `query:"hide_probes" doc:"Leave out Myelin's own clients: probes, the history, sinks, bridges and ctl."`
+	HideProbes bool `query:"hide_probes" doc:"Exclude Myelin's own clients: probes, the history, sinks, bridges and ctl."`
 }
 
 // Limits of tap and trace.
@@ -44,14 +44,14 @@ func (a *API) tapStream(
 	ctx context.Context, period time.Duration, asJSON bool, write func(context.Context, io.Writer),
 ) (api.Stream, error) {
 	if period <= 0 || period > maxTapPeriod {
-		return api.Stream{}, api.BadRequest("period: must be more than 0, and at most 1h", "begin another one later")
+		return api.Stream{}, api.BadRequest("period: must be greater than 0 and at most 1h", "start another one later")
 	}
 	if a.taps.Add(1) > maxTaps {
 		a.taps.Add(-1)
 		return api.Stream{}, api.Problem{
 			Status: http.StatusTooManyRequests,
-			Detail: fmt.Sprintf("%d others watch packets already", maxTaps),
-			Hint:   "wait until one of them has ended",
+			Detail: fmt.Sprintf("%d taps or traces are already running", maxTaps),
+			Hint:   "wait for one of them to finish",
 		}
 	}
 	x := api.Stream{Type: "text/plain; charset=utf-8", Live: true}
@@ -83,7 +83,7 @@ func (a *API) tapPackets(ctx context.Context, s *api.Server, in *tapIn) (api.Str
 		return api.Stream{}, api.BadRequest(fmt.Sprintf("rate: must be 1 to %d", tap.MaxRate), "")
 	}
 	if in.PcapNG && (in.JSON || in.Fields) {
-		return api.Stream{}, api.BadRequest("pcapng excludes json and fields", "use only one")
+		return api.Stream{}, api.BadRequest("pcapng cannot be combined with json or fields", "use only one")
 	}
 	var filter *inspect.Filter
 	if in.Filter != "" {
@@ -164,7 +164,7 @@ func writePackets(ctx context.Context, w io.Writer, b *broker.Broker, in *tapIn,
 	switch {
 	case in.PcapNG || in.JSON:
 	case size >= in.Size:
-		writeText(w, fmt.Sprintf("ended after %d bytes; a larger size shows more\n", size))
+		writeText(w, fmt.Sprintf("stopped after %d bytes; increase size to see more\n", size))
 	default:
 		writeEnd(ctx, w, in.Period)
 	}
@@ -179,15 +179,15 @@ func writeText(w io.Writer, text string) bool {
 // writeEnd writes a closing note if the stream has ended because its period is over.
 func writeEnd(ctx context.Context, w io.Writer, period time.Duration) {
 	if ctx.Err() == context.DeadlineExceeded {
-		writeText(w, fmt.Sprintf("ended after %v; a longer period shows more\n", period))
+		writeText(w, fmt.Sprintf("stopped after %v; increase period to see more\n", period))
 	}
 }
 
 type traceIn struct {
-	Topic  string        `query:"topic" use:"req" doc:"Topic filter of the messages."`
-	JSON   bool          `query:"json" doc:"Answer with an object per line."`
+	Topic  string        `query:"topic" use:"req" doc:"Topic filter for the messages to trace."`
+	JSON   bool          `query:"json" doc:"Output one JSON object per line."`
 	Period time.Duration `query:"period" def:"10m" doc:"Stop after this time, at most 1h."`
-	Limit  int           `query:"limit" def:"1000" doc:"Stop after this many messages. 0: do not count them."`
+	Limit  int           `query:"limit" def:"1000" doc:"Stop after this many messages. 0: no limit."`
 }
 
 func (a *API) trace(ctx context.Context, s *api.Server, in *traceIn) (api.Stream, error) {

@@ -108,12 +108,12 @@ func TestTapLimits(t *testing.T) {
 	for _, short := range []*apitest.Follower{
 		w.Follow("tap", map[string]any{"period": "10ms"}), w.Follow("trace", map[string]any{"topic": "a", "period": "10ms"}),
 	} {
-		short.Has(t, "ended after 10ms")
+		short.Has(t, "stopped after 10ms")
 	}
 	small := w.Follow("tap", map[string]any{"size": 1})
 	chosen := w.Follow("tap", map[string]any{"filter": "type == SUBSCRIBE", "rate": 1}) // other packets do not count
 	w.Connect("c", "a")
-	small.Has(t, "CONNECT", "ended after ")
+	small.Has(t, "CONNECT", "stopped after ")
 	chosen.Has(t, "SUBSCRIBE")
 	small.Stop()
 	chosen.Stop()

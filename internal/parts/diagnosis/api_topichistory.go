@@ -13,9 +13,9 @@ import (
 // TopicField is the time series of one numeric field in a topic's payloads.
 type TopicField struct {
 	Topic  string       `json:"topic"`
-	Field  string       `json:"field" doc:"Where the number is in a JSON or CBOR payload, such as a.b.0. Empty: the payload is a number."`
+	Field  string       `json:"field" doc:"Path of the number in a JSON or CBOR payload, such as a.b.0. Empty: the payload is a number."`
 	Value  float64      `json:"value" doc:"The last value."`
-	Points []TopicPoint `json:"points" doc:"Oldest first, at most 1024. With more messages, a point stands for several." show:"json"`
+	Points []TopicPoint `json:"points" doc:"Oldest first, at most 1024. With more messages, each point represents several." show:"json"`
 }
 
 // TopicPoint is a sample of a TopicField. It may summarize several values that arrived close together.
@@ -29,11 +29,11 @@ type TopicPoint struct {
 type topicHistoryIn struct {
 	Filter string `query:"filter" use:"argreq" doc:"Topic name, or a topic filter for several topics."`
 	Field  string `query:"field" doc:"Only this number, such as temperature or a.b.0. Empty: all numbers."`
-	From   string `query:"from" doc:"Only points from this time on, such as 2026-12-20T08:00:00Z."`
+	From   string `query:"from" doc:"Only points at or after this time, such as 2026-12-20T08:00:00Z."`
 }
 
 var errTooManyTopics = api.Problem{
-	Status: http.StatusTooManyRequests, Detail: "the history of too many topics is collected at the same time",
+	Status: http.StatusTooManyRequests, Detail: "history is already being collected for too many topics",
 	Hint: "use one filter for several topics, or try again in five minutes",
 }
 

@@ -20,18 +20,18 @@ type TopicMessage struct {
 	At         time.Time         `json:"at"`
 	Client     string            `json:"client_id,omitempty" doc:"The client that published it, if known."`
 	QoS        int               `json:"qos"`
-	Size       int               `json:"size" unit:"bytes" doc:"Bytes of the payload."`
+	Size       int               `json:"size" unit:"bytes" doc:"Payload size in bytes."`
 	Payload    *string           `json:"payload,omitempty" doc:"The payload, if it is UTF-8. At most the first 8 KiB."`
-	Base64     string            `json:"payload_base64,omitempty" wide:"1" doc:"The same in base64, if it is not UTF-8."`
-	Sparkplug  string            `json:"sparkplug,omitempty" wide:"1" doc:"The metrics of a payload in Sparkplug B, as the text of a JSON object of up to 32 KiB."`
-	Properties []MessageProperty `json:"properties,omitempty" show:"json" doc:"Its MQTT 5 properties. Absent also if they are larger than 2 KiB, or if it came before the first request and is not retained."`
+	Base64     string            `json:"payload_base64,omitempty" wide:"1" doc:"The payload in base64, if it is not UTF-8."`
+	Sparkplug  string            `json:"sparkplug,omitempty" wide:"1" doc:"The metrics of a Sparkplug B payload, as a JSON object in a string of up to 32 KiB."`
+	Properties []MessageProperty `json:"properties,omitempty" show:"json" doc:"MQTT 5 properties. Omitted if they exceed 2 KiB, or if the message arrived before the first request and is not retained."`
 }
 
 // MessageProperty is an MQTT 5 property of a message.
 type MessageProperty struct {
-	Name  string `json:"name" doc:"As in the standard, or the name of a user property."`
+	Name  string `json:"name" doc:"The name in the MQTT specification, or the name of a user property."`
 	Value string `json:"value"`
-	User  bool   `json:"user,omitempty" doc:"It is a user property."`
+	User  bool   `json:"user,omitempty" doc:"Whether this is a user property."`
 }
 
 type topicMessagesIn struct {
@@ -40,7 +40,7 @@ type topicMessagesIn struct {
 
 func (a *API) topicMessages(_ context.Context, s *api.Server, in *topicMessagesIn) (page api.Page[TopicMessage], err error) {
 	if err := topic.CheckName(in.Topic); err != nil {
-		return page, api.BadRequest("topic: "+err.Error(), "write a topic name, such as home/kitchen")
+		return page, api.BadRequest("topic: "+err.Error(), "use a topic name, such as home/kitchen")
 	}
 	retained := retainedMessage(s.Broker(), in.Topic)
 	var all []traffic.Message

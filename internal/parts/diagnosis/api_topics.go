@@ -18,21 +18,21 @@ import (
 // TopicInfo describes a level of the topic tree. It may be a topic itself, a prefix of other topics, or both.
 type TopicInfo struct {
 	Topic    string    `json:"topic" doc:"The topic name up to this level."`
-	Topics   int       `json:"topics" doc:"Number of topics with this beginning, itself included: those with a retained message or a recent one."`
-	Rate     float64   `json:"rate" doc:"Messages per second to these topics, as the average since collected_since, and of the last minute at most."`
+	Topics   int       `json:"topics" doc:"Number of topics with this prefix, including the topic itself, that have a retained or recent message."`
+	Rate     float64   `json:"rate" doc:"Messages per second to these topics, averaged since collected_since, over at most the last minute."`
 	Retained bool      `json:"retained" doc:"The topic itself has a retained message."`
-	Since    time.Time `json:"since,omitzero" doc:"When the last message of the topic itself was published. Absent: none is known."`
+	Since    time.Time `json:"since,omitzero" doc:"When the last message on the topic itself was published. Absent: none is known."`
 	Client   string    `json:"client_id,omitempty" wide:"1" doc:"The client that published it, if known."`
 	QoS      int       `json:"qos" wide:"1"`
-	Size     int       `json:"size" unit:"bytes" doc:"Bytes of its payload."`
-	Payload  *string   `json:"payload,omitempty" doc:"The beginning of its payload, if that is UTF-8."`
-	Base64   string    `json:"payload_base64,omitempty" wide:"1" doc:"The beginning of its payload in base64, if it is not UTF-8."`
+	Size     int       `json:"size" unit:"bytes" doc:"Payload size in bytes."`
+	Payload  *string   `json:"payload,omitempty" doc:"The start of the payload, if it is UTF-8."`
+	Base64   string    `json:"payload_base64,omitempty" wide:"1" doc:"The start of the payload in base64, if it is not UTF-8."`
 }
 
 // Sample says how traffic was collected.
 type Sample struct {
-	Begin   time.Time `json:"collected_since" doc:"Traffic is collected from the first request on, and until half a minute after the last one."`
-	Sampled int       `json:"sampled" doc:"1: all messages were counted. n: there were too many, so one of n was, and rates are estimates."`
+	Begin   time.Time `json:"collected_since" doc:"Traffic is collected from the first request until half a minute after the last one."`
+	Sampled int       `json:"sampled" doc:"1: all messages were counted. n: there were too many, so one in n was counted, and rates are estimates."`
 }
 
 func sampleNote(s Sample) string {
@@ -45,7 +45,7 @@ func sampleNote(s Sample) string {
 		notes = append(notes, fmt.Sprintf("rates cover only the last %v", age.Truncate(time.Second)))
 	}
 	if s.Sampled > 1 {
-		notes = append(notes, fmt.Sprintf("rates are estimates from one of %d messages", s.Sampled))
+		notes = append(notes, fmt.Sprintf("rates are estimated from one in %d messages", s.Sampled))
 	}
 	return strings.Join(notes, "; ")
 }
@@ -54,18 +54,18 @@ func sampleNote(s Sample) string {
 type TopicList struct {
 	api.Page[TopicInfo]
 	Sample
-	Others float64 `json:"others_rate" doc:"Messages per second to further topics on this level, for which there was no room."`
+	Others float64 `json:"others_rate" doc:"Messages per second to other topics on this level that exceeded the tracking capacity."`
 }
 
 // Note returns a remark about the list, or "".
 func (l TopicList) Note() string { return sampleNote(l.Sample) }
 
 type topicsIn struct {
-	Below   string `query:"below" use:"arg" doc:"List the levels below this one, such as home/kitchen. Empty: the first levels."`
+	Below   string `query:"below" use:"arg" doc:"List the levels below this one, such as home/kitchen. Empty: the top level."`
 	Filter  string `query:"filter" doc:"List the topics that match this topic filter instead."`
 	Search  string `query:"search" doc:"List the topics whose names contain all of these words instead, ignoring case."`
-	Sort    string `query:"sort" def:"name" enum:"name,rate" doc:"Order. With rate, the busiest come first."`
-	Payload int    `query:"payload" def:"128" doc:"How many bytes of each payload are shown, up to 1024."`
+	Sort    string `query:"sort" def:"name" enum:"name,rate" doc:"Sort order. With rate, the busiest come first."`
+	Payload int    `query:"payload" def:"128" doc:"Number of bytes to show of each payload, up to 1024."`
 	api.Paging
 }
 
@@ -78,7 +78,7 @@ func (a *API) topics(ctx context.Context, s *api.Server, in *topicsIn) (list Top
 		return list, err
 	}
 	if in.Below != "" && in.Filter+in.Search != "" {
-		return list, api.BadRequest("below excludes filter and search", "use only one")
+		return list, api.BadRequest("below cannot be combined with filter or search", "use only one")
 	}
 	if in.Filter != "" {
 		if err := api.CheckFilter(in.Filter); err != nil {

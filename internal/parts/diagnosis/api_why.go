@@ -17,9 +17,9 @@ import (
 )
 
 type whyIn struct {
-	Client    string `query:"client" use:"req" doc:"Client identifier of the subscriber, or the name of a bridge or sink."`
-	Topic     string `query:"topic" doc:"The topic, as the publisher or the subscriber writes it. Without it, the answer is about the connection."`
-	Publisher string `query:"publisher" doc:"Client identifier of the sender."`
+	Client    string `query:"client" use:"req" doc:"Client ID of the subscriber, or the name of a bridge or sink."`
+	Topic     string `query:"topic" doc:"The topic, as used by the publisher or the subscriber. If omitted, the connection is diagnosed."`
+	Publisher string `query:"publisher" doc:"Client ID of the publisher."`
 }
 
 // factsPath is the HTTP path at which a node serves diagnostic facts to the other nodes.
@@ -28,7 +28,7 @@ const factsPath = "/facts"
 func (a *API) why(ctx context.Context, s *api.Server, in *whyIn) (diagnose.Delivery, error) {
 	// Misplaced wildcards are among the causes.
 	if err := topic.CheckName(strings.NewReplacer("+", "x", "#", "x").Replace(in.Topic)); err != nil && in.Topic != "" {
-		return diagnose.Delivery{}, api.BadRequest("topic: "+err.Error(), "write a topic, such as home/kitchen")
+		return diagnose.Delivery{}, api.BadRequest("topic: "+err.Error(), "use a topic, such as home/kitchen")
 	}
 	q := diagnose.Question(*in)
 	facts := gatherEverywhere(ctx, s, q)
@@ -38,7 +38,7 @@ func (a *API) why(ctx context.Context, s *api.Server, in *whyIn) (diagnose.Deliv
 		facts.Findings = s.Findings(ctx, q.Client, api.TroublePeriod).All
 		return diagnose.Explain(s.Broker(), q, &facts, time.Now()), nil
 	case q.Topic == "":
-		return diagnose.Delivery{}, api.BadRequest("name a topic for a bridge or sink", "`myelin ctl forward list` shows its state")
+		return diagnose.Delivery{}, api.BadRequest("specify a topic for a bridge or sink", "`myelin ctl forward list` shows its state")
 	}
 	return d, nil
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-const secretRule = "it leaves out the commands and answers that name a password or a key"
+const secretRule = "the forward omits commands and responses that mention a password or key"
 
 // whyForward explains whether a bridge or sink gets the messages of a topic. in.Client is the name of the forward or of
 // its session. ok is false if there is no such forward.
@@ -31,7 +31,7 @@ func (a *API) whyForward(ctx context.Context, s *api.Server, in diagnose.Questio
 	b := s.Broker()
 	type reason = diagnose.DeliveryReason
 	in.Client = f.Session
-	test := "`myelin ctl forward test " + phrase.ShellWord(in.Topic) + " PAYLOAD` shows what it sends, and what `where` leaves out"
+	test := "`myelin ctl forward test " + phrase.ShellWord(in.Topic) + " PAYLOAD` shows what is sent and what `where` excludes"
 	subs := diagnose.SubscriptionsTo(b, in)
 	q, err := a.Forwards.Queue(f.Name)
 	if err != nil {
@@ -39,24 +39,24 @@ func (a *API) whyForward(ctx context.Context, s *api.Server, in diagnose.Questio
 	}
 	except := slices.IndexFunc(q.Except(), func(filter string) bool { return topic.Match(filter, in.Topic) })
 	someSecret, allSecret := q.Secrets(in.Topic)
-	switch waiting := phrase.Plural(f.Backlog, "message waits", "messages wait"); {
+	switch waiting := phrase.Plural(f.Backlog, "message is queued", "messages are queued"); {
 	case f.State == string(forward.Removed):
-		d.Add(diagnose.No, reason{Reason: "forward removed", Text: "the configuration no longer has it; " + waiting, Hint: f.Hint})
+		d.Add(diagnose.No, reason{Reason: "forward removed", Text: "the forward is no longer configured; " + waiting, Hint: f.Hint})
 	case len(subs.Matching) == 0:
-		text := "none of its filters matches the topic"
+		text := "none of the forward's filters matches the topic"
 		if subs.Nearest != "" {
-			text += "; the nearest is " + subs.Nearest + ", but " + subs.Wrong
+			text += "; the closest is " + subs.Nearest + ", but " + subs.Wrong
 		}
-		d.Add(diagnose.No, reason{Reason: "no subscription", Text: text, Hint: "add the topic to it, on the page or in the file"})
+		d.Add(diagnose.No, reason{Reason: "no subscription", Text: text, Hint: "add the topic in the web UI or the configuration file"})
 	case except >= 0:
-		d.Add(diagnose.No, reason{Reason: "excepted", Text: "its `except` has the filter " + q.Except()[except]})
+		d.Add(diagnose.No, reason{Reason: "excepted", Text: "the topic matches the `except` filter " + q.Except()[except]})
 	case allSecret:
 		d.Add(diagnose.No, reason{Reason: forward.DropSecret, Text: secretRule})
 	case f.State != string(forward.Up) && f.State != string(forward.Idle):
-		text := strings.TrimSuffix(waiting+" while it is "+f.State+": "+f.Problem, ": ")
+		text := strings.TrimSuffix(waiting+" while the forward is "+f.State+": "+f.Problem, ": ")
 		d.Add(diagnose.No, reason{Reason: "forward " + f.State, Text: text, Hint: f.Hint, Count: f.Backlog, Last: f.LastErrorAt})
 	case someSecret:
-		d.Add(diagnose.Some, reason{Reason: forward.DropSecret, Text: secretRule + ", and keeps the others", Hint: test})
+		d.Add(diagnose.Some, reason{Reason: forward.DropSecret, Text: secretRule + " and keeps the rest", Hint: test})
 	}
 	if f.Rejected > 0 {
 		aside, _ := q.Rejected(ctx) // after an error the list is incomplete, which the answer says
@@ -67,15 +67,15 @@ func (a *API) whyForward(ctx context.Context, s *api.Server, in diagnose.Questio
 		d.Add(diagnose.Some, r)
 	}
 	if len(d.Reasons) == 0 {
-		text := "its filter " + subs.Matching[0].Filter + " matches, and no trouble is known"
+		text := "the filter " + subs.Matching[0].Filter + " matches, and there are no known problems"
 		v := diagnose.Yes
 		if !facts.HasMessages(in) {
 			v = diagnose.Unknown
-			text += "; the broker remembers no message to the topic"
+			text += "; the broker has no record of a message on the topic"
 		}
 		if f.Backlog > 0 {
 			v = diagnose.Unknown
-			text += "; its queue has " + phrase.Count(f.Backlog, "message") + " of all topics"
+			text += "; the queue has " + phrase.Count(f.Backlog, "message") + " across all topics"
 		}
 		d.Add(v, reason{Reason: "subscribed", Text: text, Hint: test})
 	}
@@ -90,7 +90,7 @@ func addDrops(d *diagnose.Delivery, drops map[string]uint64) {
 		}
 		d.Add(diagnose.Some, diagnose.DeliveryReason{
 			Reason: strings.ReplaceAll(why, "_", " "), Count: int(drops[why]),
-			Text: "it has dropped " + phrase.Count(drops[why], "message") + " of this or other topics since its start",
+			Text: "the forward has dropped " + phrase.Count(drops[why], "message") + " on this or other topics since it started",
 		})
 	}
 }
@@ -101,7 +101,7 @@ func addRejected(d *diagnose.Delivery, f *forwards.Forward, aside []forward.Reje
 	incomplete := len(aside) < f.Rejected
 	aside = slices.DeleteFunc(aside, func(r forward.Rejected) bool { return !topic.Match(filter, r.Message.Topic) })
 	r := diagnose.DeliveryReason{
-		Reason: "rejected", Count: len(aside), Hint: "correct the cause, and run `myelin ctl forward retry " + f.Name + "`",
+		Reason: "rejected", Count: len(aside), Hint: "fix the cause and run `myelin ctl forward retry " + f.Name + "`",
 	}
 	switch {
 	case len(aside) > 0:
@@ -110,11 +110,11 @@ func addRejected(d *diagnose.Delivery, f *forwards.Forward, aside []forward.Reje
 		if incomplete {
 			count = "at least " + count
 		}
-		r.Text = "it has set aside " + count + ": " + last.Reason
+		r.Text = "the dead-letter queue has " + count + ": " + last.Reason
 		r.Last = last.At
 		d.Add(diagnose.Some, r)
 	case incomplete:
-		r.Text = "it has set aside " + phrase.Count(f.Rejected, "message") + " of this or other topics"
+		r.Text = "the dead-letter queue has " + phrase.Count(f.Rejected, "message") + " on this or other topics"
 		d.Add(diagnose.Unknown, r)
 	}
 }

@@ -23,8 +23,8 @@ func TestWhyOfRejectedMessages(t *testing.T) {
 			t.Errorf("%s: want %q with %q, got\n%s", filter, gets, text, d.Text())
 		}
 	}
-	check("a/#", 1, "some", "aside 1 message")
+	check("a/#", 1, "some", "dead-letter queue has 1 message")
 	check("a/b", 5, "some", "at least 1 message")
-	check("a/c", 5, "unknown", "5 messages of this or other topics")
+	check("a/c", 5, "unknown", "5 messages on this or other topics")
 	check("a/c", 1, "", "")
 }

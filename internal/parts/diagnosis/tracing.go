@@ -52,6 +52,6 @@ func (s *service) exportSpans(context.Context) (stop func(), err error) {
 
 // Metrics adds the counter of lost spans.
 func (a *API) Metrics(s *metrics.Scrape) {
-	spans := s.Metric("tracing_spans_lost_total", "Spans that the collector has rejected, or that did not reach it. The log says why.")
+	spans := s.Metric("tracing_spans_lost_total", "Spans that the collector rejected or did not receive. See the log for the reason.")
 	spans.Add(float64(a.LostSpans.Load()))
 }

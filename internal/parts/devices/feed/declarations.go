@@ -53,8 +53,8 @@ const (
 )
 
 var (
-	errNoSender    = errors.New("it is a will or comes from the API, so it has no sender to whom it could belong")
-	errInboxIsFull = errors.New("too many declarations wait to be read")
+	errNoSender    = errors.New("the message is a will or came from the API, so no client owns it")
+	errInboxIsFull = errors.New("too many discovery messages are waiting to be processed")
 )
 
 func newDeclarations(f *Feed) *declarations {
@@ -74,7 +74,7 @@ func newDeclarations(f *Feed) *declarations {
 func (d *declarations) reportEvicted(owner current.Sender, count int) {
 	d.ignored.Add(uint64(count))
 	d.feed.o.Log.Warn("the memory for declarations is full, so their largest sender loses some", "client", api.Shorten(owner.Client),
-		"user", api.Shorten(owner.User), "declarations", count, "hint", "raise limits.memory, or let the device declare less")
+		"user", api.Shorten(owner.User), "declarations", count, "hint", "raise limits.memory, or have the device announce fewer entities")
 }
 
 func (d *declarations) reportIgnored(m *current.Message, why error) {

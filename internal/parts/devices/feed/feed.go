@@ -236,7 +236,7 @@ func (f *Feed) FindValues(wanted ...current.Selection) []current.Found {
 	for i, x := range all {
 		isDoubtful := len(x.Values) == 0 || slices.ContainsFunc(x.Values, isRetained)
 		if isDoubtful && f.partial.Load() {
-			all[i].Incomplete = "the broker has read only the newest part of its history, so a rare value may be missing or old"
+			all[i].Incomplete = "the broker has read only the newest part of its history, so a rare value may be missing or stale"
 		}
 	}
 	return all
@@ -246,9 +246,9 @@ func (f *Feed) FindValues(wanted ...current.Selection) []current.Found {
 func (f *Feed) Doubt() string {
 	switch {
 	case !f.filled.Load():
-		return "the broker has just started, and is still reading the values of its devices"
+		return "the broker has just started and is still loading device values"
 	case f.hasHistory() && !f.history.IsTaking():
-		return "the history takes no messages, so a value that waits in its queue may be missing"
+		return "the history is not accepting messages, so a value still in its queue may be missing"
 	}
 	return f.Table.Doubt()
 }

@@ -60,7 +60,7 @@ func readLines[T any](ctx context.Context, from io.Reader, take func(T) bool) (d
 		var value T
 		isValid := json.Unmarshal(line, &value) == nil && take(value)
 		if !isValid && len(bytes.TrimSpace(line)) > 0 {
-			damage = errors.New("some of its lines are damaged, and are left out")
+			damage = errors.New("some lines are damaged and were skipped")
 		}
 		if errors.Is(err, io.EOF) || ctx.Err() != nil {
 			return damage

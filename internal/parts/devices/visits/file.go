@@ -88,7 +88,7 @@ func (f *visitFile) read() (map[string]*Visit, error) {
 			return all, err
 		case len(line) <= 1: // between two saves
 		case json.Unmarshal(line, v) != nil || v.Began == 0:
-			damage = errors.New("some of its lines are damaged, and are left out")
+			damage = errors.New("some lines are damaged and were skipped")
 		default:
 			all[v.key()] = v
 		}
