@@ -13,7 +13,7 @@ type Authenticator interface {
 	Auth(r *AuthRequest, done func(AuthAnswer))
 }
 
-// DelayReporter is an Authenticator that can tell how long clients currently wait for an answer. The broker calls Wait
+// DelayReporter is an Authenticator that reports how long clients currently wait for a response. The broker calls Wait
 // several times a second to determine its Load.
 type DelayReporter interface {
 	Authenticator
@@ -23,17 +23,17 @@ type DelayReporter interface {
 // AuthRequest is one step of an authentication.
 type AuthRequest struct {
 	Client   *Client
-	Password []byte // from the CONNECT; nil: none
+	Password []byte // from the CONNECT; nil if absent
 	// CleanStart, KeepAlive, Will and User come from the CONNECT, and must not be changed. They are zero with
 	// Reauthenticate.
 	CleanStart bool
-	KeepAlive  uint16       // in seconds, as the client has asked
-	Will       *packet.Will // nil: none
+	KeepAlive  uint16       // in seconds, as requested by the client
+	Will       *packet.Will // nil if absent
 	User       []packet.UserProperty
 	// Method and Data come from the CONNECT or AUTH packet of an enhanced authentication.
 	Method string
 	Data   []byte
-	// Reauthenticate means that the client is connected, and authenticates again [MQTT-4.12.1-1].
+	// Reauthenticate means that the client is already connected and is reauthenticating [MQTT-4.12.1-1].
 	Reauthenticate bool
 	// State is the State of the last answer in this authentication, or nil.
 	State any
@@ -46,13 +46,13 @@ type AuthAnswer struct {
 	Code packet.Reason
 	// Data is sent in the AUTH or CONNACK packet of an enhanced authentication.
 	Data []byte
-	// Reason is logged, and sent to MQTT 5 clients as Reason String.
+	// Reason is logged and sent to MQTT 5 clients as the Reason String.
 	Reason string
-	// Detail may say more about a refusal than the client should learn. It becomes Failure.Detail.
+	// Detail may hold details of a refusal that the client should not see. It becomes Failure.Detail.
 	Detail string
 	// Username replaces the user name in the CONNECT, unless it is empty.
 	Username string
-	// User is added to the CONNACK of an MQTT 5 client, also to a refusal. It is left out if it is not valid UTF-8, or
+	// User is added to the CONNACK of an MQTT 5 client, even on refusal. It is omitted if it is not valid UTF-8 or
 	// would exceed the client's maximum packet size.
 	User []packet.UserProperty
 	// State is passed to the next step.
@@ -61,8 +61,8 @@ type AuthAnswer struct {
 	Grant any
 	// Proof becomes Client.Proof. It can remind a Revalidator why the client was accepted. The broker does not use it.
 	Proof any
-	// Expires is when the credentials expire. The client is disconnected then, with reason code 0xA0, unless it has
-	// authenticated again. Zero: never.
+	// Expires is when the credentials expire. The client is then disconnected with reason code 0xA0, unless it has
+	// reauthenticated. Zero means never.
 	Expires time.Time
 }
 
@@ -73,43 +73,43 @@ type Action uint8
 const (
 	Publish Action = iota
 	Subscribe
-	// Receive means that a message is about to be delivered to the client. Only a ReadFilter gets it. The answer
-	// applies to all messages with this topic until Epoch changes, unless Once is set. Later and Unavailable count as
-	// Deny. Access must not call the broker, and Client.TLS returns nil.
+	// Receive means that a message is about to be delivered to the client. Only a ReadFilter is asked about it. The
+	// answer applies to all messages with this topic until Epoch changes, unless Once is set. Later and Unavailable
+	// count as Deny. Access must not call the broker, and Client.TLS returns nil.
 	Receive
 )
 
 // Decision is the answer of an Authorizer.
 type Decision uint8
 
-// The decisions. After Later the client is paused until done is called. Then the same question is asked again.
+// The decisions. After Later the client is paused until done is called, and the request is then repeated.
 const (
 	Deny Decision = iota
 	Allow
 	Later
-	// Unavailable means that the Authorizer cannot decide now, and is no denial. A PUBLISH or SUBSCRIBE gets no answer,
-	// and its connection ends with 0x89. A CONNECT gets 0x88. Sessions keep their subscriptions, queues and wills.
-	// AccessRequest.Rule is logged as the cause.
+	// Unavailable means that the Authorizer cannot decide right now; it is not a denial. A PUBLISH or SUBSCRIBE gets no
+	// response, and the connection is closed with 0x89. A CONNECT gets 0x88. Sessions keep their subscriptions, queues
+	// and wills. AccessRequest.Rule is logged as the cause.
 	Unavailable
 )
 
 // Authorizer decides who may publish and subscribe to which topics.
 //
-// The broker remembers that a client may publish to a topic until the client uses another topic or Epoch changes. It
-// asks again for all subscriptions when a session is resumed, when a client authenticates again, and at
-// Broker.Reauthorize. It asks for a will at the CONNECT, and again if Epoch has changed. The answer that applies when
-// the will is due decides. Before the broker repeats a message whose subscription the client has ended, it asks whether
-// the client may subscribe to the topic of the message. A ReadFilter gets the action Receive instead.
+// The broker caches a client's permission to publish to a topic until the client uses another topic or Epoch changes.
+// It rechecks all subscriptions when a session is resumed, when a client reauthenticates, and on Broker.Reauthorize. It
+// checks a will at CONNECT, and again if Epoch has changed. The decision in effect when the will is due applies. Before
+// resending a message for a subscription that the client has removed, the broker checks whether the client may
+// subscribe to the message's topic. A ReadFilter gets the action Receive instead.
 type Authorizer interface {
-	// Access must return immediately. If it does not know the answer, it returns Later, and calls done when it does. It
+	// Access must return immediately. If it does not know the answer, it returns Later and calls done when it does. It
 	// must not keep q.
 	Access(q *AccessRequest, done func()) Decision
 	// Epoch returns a new number whenever the rules change.
 	Epoch() uint32
 }
 
-// UnknownGrant takes the place of a Client.Grant that was lost in a restart of the broker. An Authorizer sees it when
-// the will of a client is due before that client has reconnected. The will was allowed when the client last connected.
+// UnknownGrant replaces a Client.Grant that was lost in a broker restart. An Authorizer sees it when the will of a
+// client is due before that client has reconnected. The will was allowed when the client last connected.
 type UnknownGrant struct{}
 
 // RoleProvider is an Authorizer that knows the roles of users, which Quota.Roles refers to. Epoch must change whenever
@@ -125,19 +125,18 @@ type AccessRequest struct {
 	Action Action
 	// Topic is a topic name, or for Subscribe a topic filter without $share and the share name.
 	Topic string
-	// QoS is what the client asks for. To grant a subscription with a lower QoS, the Authorizer lowers it
-	// [MQTT-3.8.4-7].
+	// QoS is the requested QoS. The Authorizer may lower it to grant a subscription at a lower QoS [MQTT-3.8.4-7].
 	QoS    packet.QoS
 	Retain bool
 	// Recheck means that the Authorizer has allowed this before: a will at its CONNECT, or an active subscription on
 	// the current connection.
 	Recheck bool
 
-	// Rule names the rule that has decided, for the log.
+	// Rule names the deciding rule, for the log.
 	Rule string
 	// Once makes the answer apply to this message only.
 	Once bool
-	// Work is the number of rules that were checked. If a client causes much work, the broker serves other clients
-	// before it continues with this client.
+	// Work is the number of rules checked. If a client causes a lot of work, the broker serves other clients before it
+	// continues with this client.
 	Work int
 }

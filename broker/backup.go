@@ -12,8 +12,8 @@ var ErrInMemory = errors.New("everything is in memory, so there is nothing to ba
 // Backup copies the data directory to dir while the broker runs. dir must not exist or must be empty. It can be the
 // DataDir of another broker, and contains everything that was accepted before the call.
 //
-// Files are linked if the file system can do that, so that a copy on the same disk needs little space at first. After
-// an error there is no copy. ctx is checked only before the work begins.
+// Files are linked where the file system supports it, so a copy on the same disk initially needs little space. On
+// error, no copy is left. ctx is checked only before the backup starts.
 func (b *Broker) Backup(ctx context.Context, dir string) error {
 	if b.isClosed() {
 		return ErrClosed

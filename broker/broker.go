@@ -112,15 +112,15 @@ type Broker struct {
 }
 
 var (
-	// ErrClosed is returned by calls on a broker that is shutting down or has ended.
+	// ErrClosed is returned by calls on a broker that is shutting down or has stopped.
 	ErrClosed = errors.New("broker is closed")
 	// ErrQuota is returned by Publish if the message is refused: a subscriber's queue is full and the policy is Refuse,
 	// or the disk is full.
 	ErrQuota = store.ErrQuota
 )
 
-// New creates a broker and loads its data directory. The listeners are opened by Serve. A broker that is not served has
-// to be closed, because New starts goroutines. If options are invalid, the error lists all of them.
+// New creates a broker and loads its data directory. The listeners are opened by Serve. If you do not call Serve, call
+// Close, because New starts goroutines. If options are invalid, the error lists all of them.
 func New(o Options) (*Broker, error) {
 	if err := o.Validate(); err != nil {
 		return nil, fmt.Errorf("check options: %w", err)
@@ -189,7 +189,7 @@ func driver(io string) string {
 
 func (b *Broker) options() *Options { return b.opts.Load() }
 
-// Listen opens another listener. It returns its URL with the port that is in use.
+// Listen opens an additional listener and returns its URL with the actual port.
 func (b *Broker) Listen(l Listener) (string, error) {
 	if b.isClosed() {
 		return "", ErrClosed
@@ -209,8 +209,8 @@ func (b *Broker) Addresses() []string {
 // Serve opens Options.Listeners and runs the broker until ctx is done. Then it stops accepting connections, disconnects
 // the clients, and closes any connections that remain after Options.ShutdownGrace. Serve can be called only once.
 //
-// Serve normally returns when all goroutines of the broker have ended. If an Authorizer, an event function or the disk
-// blocks a goroutine, Serve logs an error and returns a few seconds after the grace time.
+// Serve normally returns when all of the broker's goroutines have exited. If an Authorizer, an event function or the
+// disk blocks a goroutine, Serve logs an error and returns a few seconds after the grace period.
 func (b *Broker) Serve(ctx context.Context) error {
 	if b.isClosed() {
 		return ErrClosed
@@ -300,8 +300,8 @@ func (b *Broker) drain() {
 	b.closeStore(max(time.Until(end), closeTime))
 }
 
-// Close shuts the broker down in the same way as the end of Serve's context does, and waits for it. It may be called
-// more than once.
+// Close shuts the broker down, as canceling Serve's context does, and waits for it to stop. It may be called more than
+// once.
 func (b *Broker) Close() {
 	b.closing.Do(func() {
 		b.apiCalls.Lock()
@@ -311,9 +311,9 @@ func (b *Broker) Close() {
 	})
 }
 
-// Disconnect ends a client's connection. MQTT 5 clients get the reason code, or AdministrativeAction if a server's
-// DISCONNECT cannot have that code. It does not wait for the connection to end, and returns false if the client is not
-// connected.
+// Disconnect closes a client's connection. MQTT 5 clients get the reason code, or AdministrativeAction if that code is
+// not valid in a server's DISCONNECT. Disconnect does not wait for the connection to close, and returns false if the
+// client is not connected.
 func (b *Broker) Disconnect(clientID string, code packet.Reason) bool {
 	if !code.Allowed(packet.DISCONNECT) || code == packet.DisconnectWithWillMessage { // [MQTT-3.14.2-1]
 		code = packet.AdministrativeAction

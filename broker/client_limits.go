@@ -9,8 +9,8 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// Bounds are limits for one client. Each has the same meaning as the field of Options with its name, and the lower of
-// the two applies. 0 means that only Options limit it.
+// Bounds are limits for one client. Each has the same meaning as the Options field of the same name, and the lower of
+// the two applies. 0 means that only the limit in Options applies.
 type Bounds struct {
 	MaxPacketSize     int
 	MaxKeepAlive      uint16

@@ -68,7 +68,7 @@ func (*handler) Flushing(tt *transport.Turn) { tt.Local.(*worker).counts.Flush()
 // Flushed implements transport.Handler.
 func (*handler) Flushed(tt *transport.Turn) { tt.Local.(*worker).counts.Flushed(tt) }
 
-// Inflight returns the number of QoS 1 and 2 messages that were sent and are not fully acknowledged, for all sessions.
+// Inflight returns the number of QoS 1 and 2 messages sent but not yet fully acknowledged, across all sessions.
 func (b *Broker) Inflight() (n int) {
 	b.registry.eachSession(func(s *session) { n += s.view().inflight })
 	return n

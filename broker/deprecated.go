@@ -44,7 +44,7 @@ type (
 	LostGrant = UnknownGrant
 )
 
-// Reviewer is a Revalidator with another method name. The broker uses it in the same way.
+// Reviewer is a Revalidator with a different method name. The broker uses it in the same way.
 //
 // Deprecated: use Revalidator.
 type Reviewer interface {
@@ -95,12 +95,12 @@ func (b *Broker) Identity() string { return hidden.Get(b).Identity() }
 // Deprecated: only `myelin serve` needs it.
 func (b *Broker) SetIdentity(identity string) { hidden.Get(b).SetIdentity(identity) }
 
-// DescriptorLimit returns how many file descriptors the process may have.
+// DescriptorLimit returns how many file descriptors the process may open.
 //
 // Deprecated: use Broker.Limits.
 func DescriptorLimit() int { return transport.MaxFiles() }
 
-// Descriptors returns how many file descriptors the process may have, and how many clients they are enough for.
+// Descriptors returns how many file descriptors the process may open, and how many clients that allows.
 //
 // Deprecated: use Limits.
 func (b *Broker) Descriptors() (limit, clients int) { return hidden.Get(b).Descriptors() }
@@ -114,8 +114,7 @@ func NewNode(o Options, open func(store.Node) (store.Cluster, error)) (*Broker, 
 	return New(o)
 }
 
-// Forward returns the forward with the given client identifier, which must begin with $. Repeated calls return the
-// same value.
+// Forward returns the forward with the given client ID, which must begin with $. Repeated calls return the same value.
 //
 // Deprecated: use package forward.
 func (b *Broker) Forward(id string) *Forward { return hidden.Get(b).Forward(id) }
@@ -126,7 +125,7 @@ func (b *Broker) Forward(id string) *Forward { return hidden.Get(b).Forward(id) 
 // Deprecated: use package forward.
 type ForwardFilter = store.ForwardFilter
 
-// ErrElsewhere means that another node of the cluster has a Forward.
+// ErrElsewhere means that another cluster node holds the Forward.
 //
 // Deprecated: only `myelin serve` needs it.
 var ErrElsewhere = store.ErrElsewhere
@@ -140,7 +139,7 @@ const (
 	StampFrame     = stampframe.FirstByte
 )
 
-// Stamp says when and from whom the broker has accepted a message.
+// Stamp records when and from whom the broker accepted a message.
 //
 // Deprecated: use package forward.
 type Stamp = stampframe.Stamp

@@ -9,44 +9,43 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// DropReason is why a message was dropped. Its method String returns the name that logs and counters use.
+// DropReason is why a message was dropped. Its String method returns the name used in logs and counters.
 type DropReason = event.DropReason
 
-// The reasons to drop a message.
+// Reasons for dropping a message.
 const (
 	// DropQueueFull: the session's queue was full.
 	DropQueueFull DropReason = event.DropQueueFull
-	// DropSlow: it has QoS 0, and the client's send queue is full.
+	// DropSlow: the message is QoS 0 and the client's send queue is full.
 	DropSlow DropReason = event.DropSlow
-	// DropExpired: its expiry interval had passed.
+	// DropExpired: the message expired.
 	DropExpired DropReason = event.DropExpired
-	// DropTooLarge: it exceeds the subscriber's Maximum Packet Size [MQTT-3.1.2-25], Options.MaxPayloadSize, or, from
-	// an MQTT 3.x client, Options.MaxPacketSize. Or it cannot be stored within Options.MaxMemory.
+	// DropTooLarge: the message exceeds the subscriber's Maximum Packet Size [MQTT-3.1.2-25], Options.MaxPayloadSize,
+	// or, from an MQTT 3.x client, Options.MaxPacketSize. Or it cannot be stored within Options.MaxMemory.
 	DropTooLarge DropReason = event.DropTooLarge
-	// DropDenied: the access rules forbid publishing or receiving it.
+	// DropDenied: the ACL denies publishing or receiving the message.
 	DropDenied DropReason = event.DropDenied
-	// DropRetainFull: it was not retained, because there are too many retained messages.
+	// DropRetainFull: the message was not retained because there are too many retained messages.
 	DropRetainFull DropReason = event.DropRetainFull
-	// DropNoMember: no member of the shared subscription can get it.
+	// DropNoMember: no member of the shared subscription can receive the message.
 	DropNoMember DropReason = event.DropNoMember
-	// DropSessionEnded: it was queued in a session that has ended.
+	// DropSessionEnded: the message was queued in a session that has ended.
 	DropSessionEnded DropReason = event.DropSessionEnded
-	// DropRefused: it was refused, because a queue is full, or the store or the Authorizer has failed. Its publisher
-	// was told.
+	// DropRefused: the message was refused because a queue is full or the store or Authorizer failed. The publisher was
+	// notified.
 	DropRefused DropReason = event.DropRefused
-	// DropUnreadable: it cannot be read from the disk.
+	// DropUnreadable: the message cannot be read from disk.
 	DropUnreadable DropReason = event.DropUnreadable
 	// DropSubscriber: an in-process subscriber is too slow.
 	DropSubscriber DropReason = event.DropSubscriber
-	// DropDiskFull: the disk is full, so a message with QoS 0 was not retained or queued, or a message was not added to
-	// the history.
+	// DropDiskFull: the disk is full, so a QoS 0 message was not retained or queued, or a message was not added to the
+	// history.
 	DropDiskFull DropReason = event.DropDiskFull
-	// DropQuota: its publisher or its subscriber is over a quota.
+	// DropQuota: the publisher or subscriber exceeded a quota.
 	DropQuota DropReason = event.DropQuota
-	// DropOverload: it has QoS 0, and the broker is overloaded.
+	// DropOverload: the message is QoS 0 and the broker is overloaded.
 	DropOverload DropReason = event.DropOverload
-	// DropHook: Options.OnPublish has refused it, or has changed it into a message that cannot be published.
-	// Or its stamp cannot be encoded.
+	// DropHook: Options.OnPublish refused the message or made it unpublishable, or its stamp cannot be encoded.
 	DropHook DropReason = event.DropHook
 )
 

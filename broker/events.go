@@ -10,9 +10,9 @@ import (
 
 // Client describes a client. It is shared and must not be changed.
 type Client struct {
-	// ID is the client identifier, which the broker may have assigned.
+	// ID is the client ID, which the broker may have assigned.
 	ID string
-	// Username is the user name that was authenticated.
+	// Username is the authenticated user name.
 	Username string
 	// FromCertificate means that Username comes from the client's certificate; see Listener.Identify.
 	FromCertificate bool
@@ -20,7 +20,7 @@ type Client struct {
 	Grant any
 	// Proof is the value that the Authenticator returned in AuthAnswer.Proof.
 	Proof any
-	// Address is the client's network address, and Listener the URL of the listener that it has connected to.
+	// Address is the client's network address, and Listener the URL of the listener it connected to.
 	Address, Listener string
 	// Version is the protocol version.
 	Version packet.Version
@@ -31,7 +31,7 @@ type Client struct {
 }
 
 // TLS returns the state of the client's TLS connection, including its certificate. It returns nil without TLS, and in
-// Options.OnPublish for a will, whose connection has ended.
+// Options.OnPublish for a will, whose connection is already closed.
 func (c *Client) TLS() *tls.ConnectionState {
 	if c.io == nil {
 		return nil
@@ -39,24 +39,24 @@ func (c *Client) TLS() *tls.ConnectionState {
 	return c.io.TLS()
 }
 
-// Events are functions that are called when something happens. All are optional. They are called from any goroutine,
-// must return immediately, and must not call the broker.
+// Events holds callbacks for broker events. All are optional. They may be called from any goroutine, must return
+// immediately, and must not call the broker.
 type Events struct {
-	// Started is called when Serve has opened all listeners of the options.
+	// Started is called when Serve has opened all configured listeners.
 	Started func()
-	// Connected is called after a successful CONNACK. resumed means that there was a session.
+	// Connected is called after a successful CONNACK. resumed means that a session already existed.
 	Connected func(c *Client, resumed bool)
-	// Disconnected is called when the connection of an accepted client has ended. code is the reason code of the
+	// Disconnected is called when an accepted client's connection has closed. code is the reason code of the
 	// DISCONNECT, whichever side sent it, and err gives details.
 	Disconnected func(c *Client, code packet.Reason, err error)
-	// Refused is called for a connection that ends without a successful CONNACK.
+	// Refused is called for a connection that closes without a successful CONNACK.
 	Refused func(address string, code packet.Reason, err error)
 	// SessionEnded is called when a session has ended, with everything that was queued in it.
 	SessionEnded func(clientID string)
 	// Subscribed and Unsubscribed are called for each filter.
 	Subscribed   func(c *Client, filter string, qos packet.QoS)
 	Unsubscribed func(c *Client, filter string)
-	// Dropped is called for each message that is lost. clientID is empty if that affects no particular session.
+	// Dropped is called for each lost message. clientID is empty if no particular session is affected.
 	Dropped func(clientID string, topic string, why DropReason)
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// passwords is an Authenticator. A real one keeps hashes, and checks them in another goroutine, which then calls done.
+// passwords is an Authenticator. A real one would store hashes, check them in another goroutine, and then call done.
 type passwords map[string]string
 
 func (p passwords) Auth(r *broker.AuthRequest, done func(broker.AuthAnswer)) {

@@ -27,8 +27,8 @@ func (ownFolder) Access(q *broker.AccessRequest, _ func()) broker.Decision {
 // Epoch is constant, because the rules never change.
 func (ownFolder) Epoch() uint32 { return 0 }
 
-// A user publishes to its own topics, but not to those of another. Add an Authenticator, or each client can choose
-// its user name.
+// A user can publish to its own topics, but not to another user's. Add an Authenticator, or clients can claim any user
+// name.
 func ExampleAuthorizer() {
 	b, err := broker.New(broker.Options{NoListeners: true, Authorizer: ownFolder{}})
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// The hook drops empty messages, and names the sender of the others. It must not call the broker, so a subscription
+// The hook drops empty messages and adds the sender's name to the rest. It must not call the broker, so a subscription
 // publishes the second message.
 func ExampleOptions_onPublish() {
 	ctx := context.Background()

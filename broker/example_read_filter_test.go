@@ -10,7 +10,7 @@ import (
 	"github.com/myelin-mqtt/myelin/client"
 )
 
-// hideSecrets is a ReadFilter that closes the topics below secret/ to all clients.
+// hideSecrets is a ReadFilter that blocks the topics under secret/ for all clients.
 type hideSecrets struct{}
 
 // Access gets the filter of each subscription, and the topic of each message that a client sends or would receive.

@@ -15,9 +15,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// A program with a broker of its own: it listens on a free port of the loopback, and the program publishes and
-// subscribes in process. This broker keeps everything in memory; one with a DataDir stores messages on disk before it
-// acknowledges them.
+// This program embeds a broker that listens on a free loopback port, and publishes and subscribes in-process. The
+// broker keeps everything in memory; with a DataDir, it would store messages on disk before acknowledging them.
 func Example() {
 	b, err := broker.New(broker.Options{Listeners: []broker.Listener{{URL: "tcp://127.0.0.1:0"}}})
 	if err != nil {
@@ -33,8 +32,8 @@ func Example() {
 	// Output: 21.5
 }
 
-// The HTTP server has the port. It passes /mqtt on to a WebSocket listener on the loopback, which learns the address of
-// each client from X-Forwarded-For.
+// The HTTP server owns the port. It proxies /mqtt to a loopback WebSocket listener, which reads each client's address
+// from X-Forwarded-For.
 func ExampleListener_sharedPort() {
 	b, err := broker.New(broker.Options{NoListeners: true})
 	if err != nil {
@@ -78,13 +77,13 @@ func ExampleListener_sharedPort() {
 	// MQTT: browser
 }
 
-// The functions run on an event loop, so they leave the work to another goroutine.
+// The callbacks run on an event loop, so they hand the work to another goroutine.
 func ExampleEvents() {
 	news := make(chan string, 100)
 	report := func(text string) {
 		select {
 		case news <- text:
-		default: // they must never wait
+		default: // callbacks must never block
 		}
 	}
 	events := broker.Events{

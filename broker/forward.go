@@ -21,17 +21,17 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// ForwardPrefix is the prefix of client identifiers and topics that clients may not use.
+// ForwardPrefix is the prefix of client IDs and topics that clients may not use.
 const ForwardPrefix = store.ForwardPrefix
 
-// Forward is a durable session of the broker itself, whose messages a worker passes on. It differs from other
+// Forward is a persistent session owned by the broker, whose messages a worker forwards. It differs from other
 // sessions:
 //
-//   - Only Dial connects to it. Authentication, access rules and quotas do not apply, and a busy broker accepts it.
-//   - It never expires, and its queue has a limit of its own.
-//   - It can queue messages with QoS 0. It sends all that it has queued with at least QoS 1.
-//   - In a cluster it stays with the node that has edited it or connected to it last, until that node calls Leave, ends
-//     the connection, or is silent for three seconds. Other nodes get ErrElsewhere meanwhile.
+//   - Only Dial connects to it. Authentication, the ACL and quotas do not apply, and a busy broker accepts it.
+//   - It never expires, and its queue has its own limit.
+//   - It can queue QoS 0 messages. It sends all queued messages at QoS 1 or higher.
+//   - In a cluster it stays with the node that last edited or connected to it, until that node calls Leave, closes the
+//     connection, or is silent for three seconds. Other nodes get ErrElsewhere meanwhile.
 //
 // Deprecated: use package forward.
 type Forward struct {
@@ -45,15 +45,15 @@ type Forward struct {
 	notes       atomic.Value                 // a string; only on a single broker
 }
 
-// Forwards returns the client identifiers of the forwards that have a session, in order.
+// Forwards returns the client IDs of the forwards that have a session, in order.
 func (b *Broker) Forwards() []string {
 	ids := b.directory.forwards()
 	slices.Sort(ids)
 	return ids
 }
 
-// Reserve prevents clients from using the forward's client identifier for as long as the broker runs, and limits the
-// queue to maxQueued bytes. It fails if a client has subscriptions or messages under that identifier.
+// Reserve prevents clients from using the forward's client ID for as long as the broker runs, and limits the queue to
+// maxQueued bytes. It fails if a client has subscriptions or messages under that ID.
 func (f *Forward) Reserve(maxQueued int64) error {
 	if s, ok := f.b.Session(f.id); ok && !f.b.directory.isForward(f.id) {
 		if s.Subscriptions+s.Queued+s.Inflight > 0 {
@@ -87,7 +87,7 @@ func (w *worker) historyOmits(sub *route.Sub[*session], m *publication) bool {
 	return w.b.forwards.HistoryOmits(m.topic)
 }
 
-// Closed returns a channel that is closed when the broker begins to shut down.
+// Closed returns a channel that is closed when the broker starts shutting down.
 func (f *Forward) Closed() <-chan struct{} { return f.b.closed }
 
 // Logger returns the broker's logger.
@@ -108,7 +108,7 @@ func (p forProgram) NotifyForward(node string, n store.ForwardNotice) { p.b.shap
 // OnForwardNotice sets the function that receives notices from other nodes. A single broker gets no notices.
 func (p forProgram) OnForwardNotice(f func(store.ForwardNotice)) error { return p.b.shape.onNotice(f) }
 
-// Tap reports MessageSetAside or MessageDropped to the taps of the broker.
+// Tap reports MessageSetAside or MessageDropped to the broker's taps.
 func (f *Forward) Tap(kind TapKind, topic string, payload []byte, reason string) {
 	e := event.Event{Kind: event.Abandoned, ClientID: f.id, Topic: topic, Payload: payload, Err: errors.New(reason)}
 	if kind == MessageSetAside {
@@ -146,8 +146,7 @@ func (w *worker) keepWithStamp(p *packet.Publish, c *copies, stamp []byte) *pack
 	return c.kept
 }
 
-// Dial returns a connection within the process. The caller speaks MQTT 5 on it, with the client identifier of the
-// forward.
+// Dial returns an in-process connection. The caller speaks MQTT 5 on it, using the forward's client ID.
 func (f *Forward) Dial() (net.Conn, error) { return f.b.dialPrivate(f.b.forwardListener) }
 
 // AwaitCommit waits until all messages up to the given Stamp.LSN are committed, so that they survive a crash.
@@ -192,7 +191,7 @@ func (f *Forward) Oldest() (at time.Time) {
 	return at
 }
 
-// Drops returns how many messages this broker has dropped from the queue since its start, by reason.
+// Drops returns how many messages this broker has dropped from the queue since startup, by reason.
 func (f *Forward) Drops() map[string]uint64 {
 	drops := map[string]uint64{}
 	for why := range f.drops {

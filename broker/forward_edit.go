@@ -24,7 +24,7 @@ type editing struct {
 	local *session // nil in a cluster
 }
 
-// Subscribe replaces the subscriptions. A retained message is queued once, however many new filters match it.
+// Subscribe replaces the subscriptions. A retained message is queued once, no matter how many new filters match it.
 func (f *Forward) Subscribe(ctx context.Context, filters []ForwardFilter) error {
 	return f.edit(ctx, func(e *editing) error {
 		var covered []string
@@ -114,7 +114,7 @@ func (f *Forward) queueRetained(e *editing, filter string, except []string) {
 	}
 }
 
-// ReleaseIDs frees the packet identifiers of all QoS 2 messages that wait for a PUBREL.
+// ReleaseIDs frees the packet identifiers of all QoS 2 messages awaiting a PUBREL.
 func (f *Forward) ReleaseIDs(ctx context.Context) error {
 	return f.edit(ctx, func(e *editing) error {
 		for _, id := range e.Inbound {

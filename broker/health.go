@@ -29,7 +29,7 @@ func (b *Broker) Healthy() error {
 	return errFailed
 }
 
-// Ready returns an error if the broker does not accept new clients now.
+// Ready returns an error if the broker is not currently accepting new clients.
 func (b *Broker) Ready() error {
 	switch {
 	case b.isClosed():

@@ -24,14 +24,14 @@ import (
 //	QoS     packet.QoS
 //	Retain  bool
 //
-// [packet.Message] describes these, and the properties of MQTT 5: PayloadFormat, Expiry, HasExpiry, ContentType,
+// [packet.Message] describes these and the MQTT 5 properties: PayloadFormat, Expiry, HasExpiry, ContentType,
 // ResponseTopic, Correlation and User.
 type Message = packet.Message
 
-// Publish publishes a message as a client would, except that the access rules do not apply. It returns once the message
-// is stored as safely as a client's acknowledged message. It returns an error if the message is refused.
+// Publish publishes a message as a client would, except that the ACL does not apply. It returns once the message is
+// stored as safely as a client's acknowledged message. It returns an error if the message is refused.
 //
-// Publish waits for slow subscribers only if QueueOptions.MinRate is set. If ctx ends while Publish is waiting, the
+// Publish waits for slow subscribers only if QueueOptions.MinRate is set. If ctx is done while Publish is waiting, the
 // message may still have been published.
 func (b *Broker) Publish(ctx context.Context, m Message) error {
 	if strings.HasPrefix(m.Topic, ForwardPrefix) || (strings.HasPrefix(m.Topic, store.PresencePrefix) && b.options().SysClients) {
@@ -149,16 +149,16 @@ type Subscription struct {
 
 // SubscribeOptions configure an in-process subscription.
 type SubscribeOptions struct {
-	// Queue is how many messages may wait for the function. Default: as many as for a client; see
+	// Queue is the maximum number of messages queued for the callback. Default: the same as for a client; see
 	// QueueOptions.MaxMessages.
 	Queue int
-	// NoRetained leaves out the retained messages, which otherwise come first.
+	// NoRetained skips retained messages, which otherwise arrive first.
 	NoRetained bool
 }
 
 // Subscribe calls f for every message that matches the filter. The calls are made one at a time, from a goroutine that
 // belongs to the subscription. f may keep and change the message. As for a client with a clean session, messages wait
-// in a queue if they arrive faster than f handles them. Message.Retain is the flag that the publisher has set.
+// in a queue if they arrive faster than f handles them. Message.Retain is the flag set by the publisher.
 //
 // Call Subscription.Close to end the subscription. Closing the broker also ends it, but only after f has received the
 // queued messages. Broker.Close does not wait for these calls; to wait for them, call Subscription.Close afterwards.
@@ -327,7 +327,7 @@ func (l *Subscription) deliverRetained(all []*packet.Publish, f func(*Message)) 
 // Close ends the subscription and waits for its callback to return, so the callback must not call Close. Messages that
 // are still queued go to the other members of a shared subscription, or count as DropSessionEnded.
 //
-// If the broker is shutting down or has ended, the callback first gets up to Options.ShutdownGrace to finish the queue.
+// If the broker is stopping or has stopped, the callback first gets up to Options.ShutdownGrace to drain its queue.
 func (l *Subscription) Close() {
 	l.once.Do(func() {
 		if l.b.isClosed() {

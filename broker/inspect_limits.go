@@ -7,15 +7,15 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/transport"
 )
 
-// LimitInfo is a limit of the broker and how much of it is used.
+// LimitInfo describes a broker limit and its current usage.
 type LimitInfo struct {
 	// Name is the name of the setting. Two limits are not settings: "descriptors" counts the file descriptors of the
 	// process, and "descriptors.clients" counts the clients that these descriptors allow.
 	Name        string
-	Limit, Used int64 // Limit is 0 if there is none
+	Limit, Used int64 // Limit is 0 if unlimited
 }
 
-// Limits returns the limits for all clients together.
+// Limits returns the broker-wide limits.
 func (b *Broker) Limits() []LimitInfo {
 	o := b.options()
 	r := b.shape.rules()
@@ -35,7 +35,7 @@ func (b *Broker) Limits() []LimitInfo {
 }
 
 // SlowClientBacklog returns how much is queued in memory for connected clients that are slower than their publishers:
-// messages, and bytes of topics and payloads. Durable sessions are not included.
+// messages, and bytes of topics and payloads. Persistent sessions are not included.
 func (b *Broker) SlowClientBacklog() (messages, bytes int64) {
 	return b.memoryQueues.messages.Load(), b.memoryQueues.bytes.Load()
 }

@@ -19,8 +19,8 @@ import (
 //	Message func() *packet.Message
 type RetainedInfo = snapshot.RetainedInfo
 
-// RetainedLevel is a node in the tree of topics that have retained messages.
-// Its method Place returns its position among its siblings, for Broker.RetainedLevels.
+// RetainedLevel is a node in the tree of topics that have retained messages. Its Place method returns its position
+// among its siblings, for Broker.RetainedLevels.
 //
 //	Topic   string        // the topic name up to this level
 //	Topics  int           // number of retained messages at or below this topic
@@ -46,7 +46,7 @@ type QueueReport = snapshot.QueueReport
 // QueueOrder is the order of sessions in a QueueReport.
 type QueueOrder = snapshot.QueueOrder
 
-// The orders of sessions, longest queue first.
+// Sort orders for sessions, longest queue first.
 const (
 	ByBytes    QueueOrder = snapshot.ByBytes
 	ByMessages QueueOrder = snapshot.ByMessages
@@ -61,10 +61,10 @@ func (b *Broker) Retained(filter, after string, f func(RetainedInfo) bool) error
 	return b.retained().Each(filter, after, f)
 }
 
-// RetainedLevels lists up to limit children of a node in the tree of retained topics, which includes $SYS. The
-// parameter above selects the node: it is a topic prefix that ends with "/", or empty for the top level. To get the
-// next page, set the parameter after to the Place of the last level returned. A level whose messages have expired may
-// be listed with a Topics count of 0.
+// RetainedLevels lists up to limit children of a node in the tree of retained topics, which includes $SYS. The argument
+// above selects the node: it is a topic prefix that ends with "/", or empty for the top level. To get the next page,
+// set after to the Place of the last level returned. A level whose messages have expired may be listed with a Topics
+// count of 0.
 func (b *Broker) RetainedLevels(above, after string, limit int) []RetainedLevel {
 	return b.retained().Levels(above, after, limit)
 }
@@ -76,8 +76,8 @@ func (b *Broker) retained() snapshot.Retained {
 	return snapshot.Retained{Store: b.store, Sys: b.sys, Wall: b.wallSecond, Now: func() uint32 { return uint32(b.now() / 1e9) }}
 }
 
-// ClearRetained removes the retained messages of topics. It publishes empty messages, as a client would. When it
-// returns without an error, the removal is as durable as an acknowledged message.
+// ClearRetained removes the retained messages on the given topics. It publishes empty messages, as a client would. When
+// it returns without an error, the removal is as durable as an acknowledged message.
 func (b *Broker) ClearRetained(ctx context.Context, topics []string) error {
 	for i, t := range topics {
 		m := Message{Topic: t, Retain: true}
@@ -91,8 +91,8 @@ func (b *Broker) ClearRetained(ctx context.Context, topics []string) error {
 	return nil
 }
 
-// Queues reports the queues of all sessions. Top has at most limit sessions, and at most 10,000. The broker continues
-// meanwhile, so the figures are not from a single moment.
+// Queues reports the queues of all sessions. Top has at most limit sessions, and at most 10,000. The broker keeps
+// running, so the report is not an atomic snapshot.
 func (b *Broker) Queues(order QueueOrder, limit int) QueueReport {
 	return snapshot.Queues(b.directory.eachQueue, order, limit)
 }
@@ -103,14 +103,14 @@ func (s *session) queueSize() SessionQueue {
 	return SessionQueue{ClientID: s.ClientID(), Messages: v.queued + v.inflight, Bytes: v.bytes, Connected: v.reachable}
 }
 
-// UnacknowledgedMessage is a message that was sent to a client, which has not acknowledged it.
+// UnacknowledgedMessage is a message that was sent to a client but not yet acknowledged.
 type UnacknowledgedMessage struct {
 	Topic     string
-	Published time.Time // when the broker got it
+	Published time.Time // when the broker received it
 }
 
-// UnacknowledgedMessages calls f for the messages that a client has not acknowledged, in the order of sending, until f
-// returns false. f must not call the broker.
+// UnacknowledgedMessages calls f for the messages that a client has not acknowledged, in the order they were sent,
+// until f returns false. f must not call the broker.
 func (b *Broker) UnacknowledgedMessages(clientID string, f func(UnacknowledgedMessage) bool) error {
 	s := b.registry.lookup(clientID)
 	if s == nil {

@@ -9,8 +9,7 @@ import (
 
 // The broker remembers its latest events, to explain later why a client is missing or a message did not arrive.
 
-// Activity is something that a client has done recently. The kind says which fields it has. Texts have at most 256
-// bytes.
+// Activity is a recent action of a client. Its kind determines which fields are set. Strings are at most 256 bytes.
 //
 //	Kind     ActivityKind
 //	At       time.Time
@@ -35,10 +34,10 @@ import (
 //	Filtered                      bool   // at the time, the access rules could deny individual messages; set for all kinds
 type Activity = recent.Activity
 
-// ActivityKind is what a client has done.
+// ActivityKind is the type of an Activity.
 type ActivityKind = recent.ActivityKind
 
-// The kinds of activities, and their fields.
+// Activity kinds and their fields.
 const (
 	// ClientConnected has Username, Address, CleanStart, Resumed, Replaced, Expiry and KeepAlive. Topic and WillDelay
 	// describe the will.
@@ -49,10 +48,10 @@ const (
 	ClientSubscribed ActivityKind = recent.ClientSubscribed
 	// ClientResubscribed has the filter of a subscription that already existed in Topic, and QoS.
 	ClientResubscribed ActivityKind = recent.ClientResubscribed
-	// ClientUnsubscribed has the filter in Topic. Code is NotAuthorized if the access rules have suspended it, and
-	// AdministrativeAction if an operator has removed it.
+	// ClientUnsubscribed has the filter in Topic. Code is NotAuthorized if the ACL suspended it, and
+	// AdministrativeAction if an operator removed it.
 	ClientUnsubscribed ActivityKind = recent.ClientUnsubscribed
-	// MessageInvalid is a PUBLISH for which the broker ends the connection. It has Topic, which may be invalid.
+	// MessageInvalid is a PUBLISH that makes the broker close the connection. It has Topic, which may be invalid.
 	MessageInvalid ActivityKind = recent.MessageInvalid
 	// MessagePublished is a message or a will that has passed all checks. It has Topic, QoS, Retain, Empty, Dup,
 	// PacketID, Checksum and Sampled.
@@ -73,7 +72,7 @@ const (
 //	Unacknowledged []Activity
 type ActivityReport = recent.ActivityReport
 
-// Failure is a connection that was refused, or that ended without a normal DISCONNECT from the client.
+// Failure is a connection that was refused, or that closed without a normal DISCONNECT from the client.
 //
 //	At       time.Time
 //	ClientID string // empty if the client did not send it
@@ -107,7 +106,7 @@ type Loss = recent.Loss
 //	At       time.Time
 type LostMessage = recent.LostMessage
 
-// RefusedSubscription is a topic filter that the broker has refused in a SUBSCRIBE.
+// RefusedSubscription is a topic filter that the broker refused in a SUBSCRIBE.
 //
 //	ClientID string
 //	Filter   string // at most 256 bytes
@@ -125,7 +124,7 @@ const (
 	RememberedBytes = recent.TextBytes
 )
 
-// Denial is a message, a will or a subscription that the Authorizer has denied.
+// Denial is a message, a will or a subscription that the Authorizer denied.
 type Denial struct {
 	ClientID string
 	Username string
@@ -134,9 +133,9 @@ type Denial struct {
 	At       time.Time
 }
 
-// RecentActivity returns what clients have done. The broker remembers 24 activities for each of 2048 clients, and 8
-// messages for each of 2048 topics; with little memory, fewer clients and topics. A busy broker remembers only one
-// message of a topic in each second. A node of a cluster knows what its own clients have done.
+// RecentActivity returns recent client activity. The broker keeps 24 activities for each of 2048 clients and 8 messages
+// for each of 2048 topics, or fewer clients and topics if it has little memory. A busy broker records only one message
+// per topic per second. A cluster node reports the activity of its own clients.
 func (b *Broker) RecentActivity() ActivityReport {
 	r := b.recent.Activity(b.started)
 	r.QueuesQoS0 = b.shape.rules().QueueQoS0
@@ -144,11 +143,11 @@ func (b *Broker) RecentActivity() ActivityReport {
 }
 
 // RecentFailures returns the recent failed connections of a client, newest first. An empty clientID selects all
-// clients. The broker remembers 1024 failures in total. A client that keeps failing displaces its own first.
+// clients. The broker remembers 1024 failures in total. A client that keeps failing evicts its own entries first.
 func (b *Broker) RecentFailures(clientID string) []Failure { return b.recent.Failures(clientID) }
 
-// RecentLosses returns the messages that a client has lost, the latest loss first. An empty clientID selects all
-// clients. The broker remembers 1024 combinations of client and reason, and forgets the oldest combination first.
+// RecentLosses returns the messages that a client has lost, most recent loss first. An empty clientID selects all
+// clients. The broker remembers 1024 combinations of client and reason, and evicts the oldest combination first.
 func (b *Broker) RecentLosses(clientID string) []Loss { return b.recent.Losses(clientID) }
 
 // LostMessages returns the latest lost or refused messages for which f returns true, newest first. The broker remembers

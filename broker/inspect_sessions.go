@@ -16,21 +16,21 @@ import (
 type SessionInfo struct {
 	ClientID  string
 	Connected bool
-	// Since is when the connection began, or when the last one ended.
+	// Since is when the current connection started, or when the last one closed.
 	Since time.Time
-	// Expiry is how many seconds the session exists after its connection; 0xFFFFFFFF: forever.
+	// Expiry is how many seconds the session outlives its connection; 0xFFFFFFFF means forever.
 	Expiry        uint32
 	Subscriptions int
-	Queued        int   // messages that wait to be sent
+	Queued        int   // messages waiting to be sent
 	Inflight      int   // messages that were sent but not fully acknowledged
 	Bytes         int64 // topics and payloads of both
 
 	// The remaining fields describe the connection, and are zero if there is none. As an exception, Username is also
-	// set for an absent client if a UserKeeper knows the user.
+	// set for an offline client if a UserKeeper knows the user.
 	Username, Address, Listener string
 	Version                     packet.Version
-	Outbound                    int          // bytes that wait to be written to the client
-	PublishIn, PublishOut       uint64       // messages from the client and to it
+	Outbound                    int          // bytes waiting to be written to the client
+	PublishIn, PublishOut       uint64       // messages from and to the client
 	PayloadIn, PayloadOut       uint64       // bytes of their payloads
 	Dropped                     []DropReason // why the client has lost messages
 	Node                        string       // in a cluster: the node that the client is connected to
@@ -40,7 +40,7 @@ type SessionInfo struct {
 // beginning. If f returns false, the result is the cursor of the session that f was given; pass it to a later call to
 // resume there. The result is 0 once all sessions have been visited.
 //
-// No lock is held while f runs, so sessions may begin and end during the call.
+// No lock is held while f runs, so sessions may start and end during the call.
 func (b *Broker) Sessions(from SessionCursor, f func(SessionInfo) bool) (next SessionCursor) {
 	return b.directory.walk(from, f)
 }
@@ -57,7 +57,7 @@ func (b *Broker) ClientMessages(f func(clientID string, in, out uint64)) {
 	})
 }
 
-// Session returns the session of a client identifier, and whether there is one.
+// Session returns the session for a client ID and reports whether it exists.
 func (b *Broker) Session(clientID string) (SessionInfo, bool) { return b.directory.session(clientID) }
 
 // info describes the session s. c is the connection that owns the session, or nil if there is none.
@@ -99,16 +99,16 @@ func (b *Broker) info(s *session, c *conn) SessionInfo {
 type SubscriptionInfo struct {
 	ClientID string
 	Filter   string // as the client sent it, including $share
-	ID       uint32 // the Subscription Identifier; 0: none
+	ID       uint32 // the Subscription Identifier, or 0
 	Options  packet.SubOptions
 }
 
 // Subscriptions calls f for the subscriptions of all sessions, until f returns false. The subscriptions of one session
 // are ordered by filter.
 //
-// The first two arguments say where to start. Pass 0 and "" for the beginning, or the two results of an earlier call to
-// resume. The first result is the session at which the call stopped, or 0 at the end. The second is the last filter of
-// that session for which f returned true.
+// The first two arguments specify where to start. Pass 0 and "" for the beginning, or the two results of an earlier
+// call to resume. The first result is the session at which the call stopped, or 0 at the end. The second is the last
+// filter of that session for which f returned true.
 func (b *Broker) Subscriptions(from SessionCursor, behind string, f func(SubscriptionInfo) bool) (next SessionCursor, last string) {
 	next = b.directory.walkSubscriptions(from, func(at SessionCursor, clientID string, subs []sess.Subscription) bool {
 		last = ""
@@ -143,8 +143,7 @@ func (b *Broker) SubscriptionsOf(clientID string, f func(SubscriptionInfo) bool)
 	return nil
 }
 
-// SharedMembers returns the sorted client identifiers of the members of a shared subscription. The filter begins with
-// $share.
+// SharedMembers returns the sorted client IDs of the members of a shared subscription. The filter begins with $share.
 func (b *Broker) SharedMembers(filter string) (members []string) {
 	f, err := topic.ParseFilter(filter)
 	if err != nil || f.Share == "" {
@@ -162,11 +161,11 @@ var (
 	ErrConnected = store.ErrConnected
 )
 
-// EndSession ends the session of a client that is not connected, including its subscriptions and queued messages.
-// After Disconnect, a single broker first waits up to a second for the connection to end.
+// EndSession ends the session of a client that is not connected, including its subscriptions and queued messages. After
+// Disconnect, a single broker first waits up to a second for the connection to close.
 func (b *Broker) EndSession(clientID string) error { return b.directory.end(clientID) }
 
-// ConnectedClient describes a client that is connected, as its Authorizer knows it.
+// ConnectedClient describes a connected client as its Authorizer sees it.
 func (b *Broker) ConnectedClient(clientID string) (Client, bool) {
 	c := b.registry.connected(clientID)
 	if c == nil {

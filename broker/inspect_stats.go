@@ -5,7 +5,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
 )
 
-// Stats are the broker's figures at one moment.
+// Stats is a snapshot of the broker's statistics.
 //
 //	Connected, ConnectedMax int64  // clients now, and the most at any time
 //	Connects, Refused       uint64 // successful CONNACKs, and connections without one
@@ -77,7 +77,7 @@ import (
 //	DiskFree int64
 type Stats = snapshot.Stats
 
-// ListenerStats are the figures of one listener.
+// ListenerStats holds the statistics of one listener.
 //
 //	URL       string // with the port that is in use
 //	Connected int64  // clients that are connected now
@@ -96,14 +96,14 @@ type ListenerStats = snapshot.ListenerStats
 //	In, Out, BytesIn, BytesOut [3]uint64
 type Traffic = snapshot.Traffic
 
-// Histogram holds the Count and the Sum of some values, and their non-empty Buckets. Each bound is the previous
+// Histogram holds the Count and the Sum of a set of values, and their non-empty Buckets. Each bound is the previous
 // bound times the eighth root of two, as in Prometheus' native histograms with schema 3.
 type Histogram = histogram.Snapshot
 
-// Bucket has N values up to 2^(Key/8) that do not fit into a lower bucket.
+// Bucket holds N values up to 2^(Key/8) that do not fit into a lower bucket.
 type Bucket = histogram.Bucket
 
-// Stats returns the broker's figures.
+// Stats returns the broker's statistics.
 func (b *Broker) Stats() Stats {
 	r := b.stats.Stats(b.net.Stats())
 	st := b.store.Stats()

@@ -9,7 +9,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// LeafSession is the durable session "$leaf", in which a leaf queues its outgoing messages. It has no queue limit of
+// LeafSession is the persistent session "$leaf", in which a leaf queues its outgoing messages. It has no queue limit of
 // its own. Its methods must not be called concurrently.
 //
 // Deprecated: use package forward.
@@ -21,7 +21,7 @@ type LeafSession struct{ f *Forward }
 // Deprecated: use package forward.
 func NewLeafSession(b *Broker) *LeafSession { return &LeafSession{b.Forward(store.LeafID)} }
 
-// Reserve prevents clients from using the identifier of the session; see Forward.Reserve.
+// Reserve prevents clients from using the session's client ID; see Forward.Reserve.
 func (l *LeafSession) Reserve() error { return l.f.Reserve(math.MaxInt64) }
 
 // Reserved reports whether Reserve was called, or the session remains from an earlier run as a leaf. Dial, Subscribe
@@ -44,5 +44,5 @@ func (l *LeafSession) Subscribe(ctx context.Context, filters []string) error {
 	return l.f.Subscribe(ctx, subs)
 }
 
-// Release frees the packet identifiers of all QoS 2 messages that wait for a PUBREL.
+// Release frees the packet identifiers of all QoS 2 messages awaiting a PUBREL.
 func (l *LeafSession) Release(ctx context.Context) error { return l.f.ReleaseIDs(ctx) }

@@ -13,9 +13,9 @@ type Listener struct {
 	// URL is tcp://HOST:PORT, tls://HOST:PORT, unix:///PATH, ws://HOST:PORT/PATH or wss://HOST:PORT/PATH. The default
 	// path is /mqtt. Port 0 picks a free port.
 	URL string
-	// Open is a listener that is open already: a socket passed by systemd, a wrapper, or a source of in-memory pipes.
-	// Its connections must support deadlines. URL still says which protocol the broker speaks on them, so the result of
-	// tls.NewListener needs tcp or ws, and hides the certificates of clients from the broker. The broker closes Open.
+	// Open is a listener that is already open: a socket passed by systemd, a wrapper, or a source of in-memory pipes.
+	// Its connections must support deadlines. URL still determines which protocol the broker speaks on them, so the
+	// result of tls.NewListener needs tcp or ws, and hides client certificates from the broker. The broker closes Open.
 	Open net.Listener
 	// Access restricts who may connect. Broker.Reload changes it for every listener with this URL, and
 	// Broker.RevalidateClients disconnects clients whose addresses it no longer allows.
@@ -26,26 +26,25 @@ type Listener struct {
 	// certificates while the broker runs. When the verified certificate of a client expires, the client is disconnected
 	// with reason code 0xA0.
 	TLS *tls.Config
-	// Identify returns the identity that the certificate of a client stands for, before the Authenticator is asked. A
-	// user name replaces the one in the CONNECT. A client identifier is assigned to clients that send none; a client
-	// that sends another one is refused with reason code 0x85. An empty string leaves the client's own. An error
-	// refuses the client with 0x87, and is logged. Identify must return immediately. If it is nil, certificates give no
-	// identity.
+	// Identify maps a client certificate to an identity, before the Authenticator is called. A user name replaces the
+	// one in the CONNECT. A client ID is assigned to clients that send none; a client that sends a different ID is
+	// refused with reason code 0x85. An empty string keeps the client's value. An error refuses the client with 0x87
+	// and is logged. Identify must return immediately. If it is nil, certificates provide no identity.
 	Identify func(*tls.ConnectionState) (username, clientID string, err error)
-	// UsernameAsClientID makes the user name of each client its client identifier, whatever the CONNECT says. Clients
+	// UsernameAsClientID uses each client's user name as its client ID, overriding the ID in the CONNECT. Clients
 	// without a user name are refused.
 	UsernameAsClientID bool
 	// Trusts returns an error if a client's certificate is no longer trusted, although its TLS handshake succeeded. It
 	// is called for each CONNECT and by Broker.RevalidateClients, and must return immediately. If it is nil, all
 	// certificates stay trusted.
 	Trusts func(*tls.ConnectionState) error
-	// CertificateEnd returns when the first of the listener's certificates expires, for Stats and $SYS. It may be nil.
+	// CertificateEnd returns the earliest expiry of the listener's certificates, for Stats and $SYS. It may be nil.
 	CertificateEnd func() time.Time
-	// RevocationEnd returns when the first of the listener's revocation lists is out of date, for Stats, or the zero
-	// time if there are none. It may be nil.
+	// RevocationEnd returns the earliest expiry time of the listener's revocation lists, for Stats, or the zero time if
+	// there are no lists. It may be nil.
 	RevocationEnd func() time.Time
-	// CertificateFault reports whether the listener uses old certificates because their files have an error now. It may
-	// be nil.
+	// CertificateFault reports whether the listener is still using old certificates because the current files have an
+	// error. It may be nil.
 	CertificateFault func() bool
 }
 
@@ -56,58 +55,59 @@ func (l Listener) same(o Listener) bool {
 }
 
 // Access restricts who may connect to a Listener, before the client has sent anything. The zero value allows everyone.
-// Addresses do not matter for a Unix socket.
+// Address rules do not apply to Unix sockets.
 type Access struct {
 	// Allow lists the addresses and networks (`192.0.2.7`, `10.0.0.0/8`, `2001:db8::/32`) from which clients may
-	// connect. None: all. Each listener can have its own `access`. Unix sockets ignore it.
+	// connect. Empty: all addresses. Each listener can have its own `access`. Unix sockets ignore it.
 	Allow []netip.Prefix `key:"allow"`
-	// Deny lists the addresses and networks from which no client may connect, even if they are allowed. At SIGHUP,
-	// `myelin serve` disconnects their clients.
+	// Deny lists the addresses and networks from which clients may not connect, even if `allow` includes them. On
+	// SIGHUP, `myelin serve` disconnects clients from these addresses.
 	Deny []netip.Prefix `key:"deny"`
-	// MaxConns is the number of connections to a listener. Further ones are closed at once. 0: no limit except
-	// MaxConnections for all listeners.
+	// MaxConns is the maximum number of connections per listener. Additional connections are closed immediately. 0:
+	// only MaxConnections applies, across all listeners.
 	MaxConns int `key:"max_connections" range:"0..1073741824"`
-	// MaxConnsPerAddr is the number of connections from an address (IPv6: from a network of 64 bits) to a listener. 0:
-	// no limit.
+	// MaxConnsPerAddr is the maximum number of connections to a listener from one address (for IPv6, one /64 network).
+	// 0: no limit.
 	MaxConnsPerAddr int `key:"max_connections_per_address" range:"0..1073741824"`
-	// MaxConnectingPerAddr is the number of connections from one address that have no CONNACK yet. Allow for many
-	// devices behind one router that reconnect at the same time. 0: no limit except MaxConnecting.
+	// MaxConnectingPerAddr is the maximum number of connections from one address that have not yet received a CONNACK.
+	// Allow for many devices behind one router reconnecting at the same time. 0: only MaxConnecting applies.
 	MaxConnectingPerAddr int `key:"max_connecting_per_address" range:"0..1073741824"`
-	// Rate limits the new connections per second to a listener. A second's worth may arrive in one burst; further ones
-	// are closed. 0: no limit.
+	// Rate is the maximum number of new connections per second to a listener. Bursts of up to one second's worth are
+	// allowed; excess connections are closed. 0: no limit.
 	Rate float64 `key:"rate,whole" range:"0..1073741824"`
-	// RatePerAddr limits the new connections per second from one address. 0: no limit.
+	// RatePerAddr is the maximum number of new connections per second from one address. 0: no limit.
 	RatePerAddr float64 `key:"rate_per_address,whole" range:"0..1073741824"`
-	// Proxies lists the addresses and networks of proxies. Their connections must begin with a PROXY header, version 1
-	// or 2, which contains the client's address. Headers from other addresses are invalid.
+	// Proxies lists the addresses and networks of proxies. Their connections must start with a PROXY protocol header
+	// (version 1 or 2) containing the client's address. Headers from other addresses are invalid.
 	Proxies []netip.Prefix `key:"proxies"`
 	// HTTPProxies lists the addresses and networks of proxies that read WebSocket upgrades and append the client's
 	// address to `X-Forwarded-For`. That header is ignored from other addresses, and from addresses that are also in
-	// `proxies`. Never list a proxy that passes TCP through: its clients could choose their address.
+	// `proxies`. Never list a proxy that passes TCP through: its clients could spoof their address.
 	HTTPProxies []netip.Prefix `key:"http_proxies"`
 	// Origins lists the origins (`https://app.example.org`) whose web pages may connect over WebSocket. `local`: pages
-	// of this machine; `same`: pages of the host that they connect to; `*`: all. None: all, except that in `myelin
-	// serve` a loopback listener without authentication accepts only `local`, and one with client certificates only
-	// `same`, because browsers send certificates automatically. Programs other than browsers are not affected.
+	// served from this machine; `same`: pages from the host they connect to; `*`: any origin. Empty: any origin, except
+	// that in `myelin serve` a loopback listener without authentication accepts only `local`, and a listener with
+	// client certificates only `same`, because browsers send certificates automatically. Non-browser clients are not
+	// affected.
 	Origins []string `key:"origins" check:"origin"`
-	// Paths lists further paths for WebSocket connections, besides the path in the listener's URL. A `*` after the last
-	// slash matches anything: `/*` is every path.
+	// Paths lists additional paths for WebSocket connections, besides the path in the listener's URL. A `*` after the
+	// last slash matches anything: `/*` matches every path.
 	Paths []string `key:"paths" check:"path"`
 }
 
 // Socket sets the permissions of a Unix socket.
 type Socket struct {
-	// Mode holds the octal permissions of Unix sockets, such as `0660`. A user who may write to a socket may connect.
-	// Empty: according to the umask. Each listener can have its own `socket`.
+	// Mode holds the octal permissions of Unix sockets, such as `0660`. Any user with write permission on a socket can
+	// connect. Empty: determined by the umask. Each listener can have its own `socket`.
 	Mode fs.FileMode `key:"mode,digits"`
-	// Owner is the owner of Unix sockets: `user`, `user:group` or `:group`, by name or number. Only root can choose
-	// another user. Empty: the user that runs Myelin.
+	// Owner is the owner of Unix sockets: `user`, `user:group` or `:group`, by name or number. Only root can set a
+	// different user. Empty: the user that runs Myelin.
 	Owner string `key:"owner"`
 }
 
 // ListenerInfo describes an open listener.
 type ListenerInfo struct {
-	URL         string // with the port that is in use
+	URL         string // with the actual port
 	Connections int64  // in any state
 }
 

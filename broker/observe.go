@@ -8,13 +8,13 @@ import (
 // Observation is something that happened to a message.
 type Observation struct {
 	Kind ObservationKind
-	// Why says why the message was lost. It is only set for Lost and Refused.
+	// Why is the reason the message was lost. It is set only for Lost and Refused.
 	Why DropReason
 	// ClientID is the publisher of a message that was Published or Refused, and otherwise the subscriber. It is empty
 	// if the broker or the program published the message, and if the loss affects no particular session.
 	ClientID string
 	// Message is valid until the observer returns. For a lost message it may be incomplete. If the message was only on
-	// the disk, Message is nil, or in a cluster lacks its payload. The payload is also missing if the message was sent
+	// disk, Message is nil, or in a cluster lacks its payload. The payload is also missing if the message was sent
 	// before Observe was called, and was still unacknowledged when its session ended.
 	Message *packet.Publish
 }
@@ -22,19 +22,19 @@ type Observation struct {
 // ObservationKind is what happened to a message.
 type ObservationKind uint8
 
-// The kinds of observations.
+// Observation kinds.
 const (
 	// Published: a publisher's message was accepted.
 	Published ObservationKind = iota
-	// Sent: the message was written to a subscriber. It may be a retained one, or sent again.
+	// Sent: the message was written to a subscriber. It may be a retained or resent message.
 	Sent
-	// Lost: a subscriber does not get the message.
+	// Lost: a subscriber does not receive the message.
 	Lost
-	// Refused: a publisher's message was dropped before anyone could get it.
+	// Refused: a publisher's message was dropped before anyone could receive it.
 	Refused
 )
 
-// Observe calls f for every message until stop is called; calls that have begun may end later. f is called from any
+// Observe calls f for every message until stop is called; calls in progress may finish later. f may be called from any
 // goroutine, must return immediately, and must not call the broker. Without an observer there is no overhead.
 func (b *Broker) Observe(f func(Observation)) (stop func()) {
 	return b.events.Read(func(e event.Event) {

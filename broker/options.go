@@ -25,32 +25,32 @@ import (
 // Strategy chooses which member of a shared subscription gets a message.
 type Strategy uint8
 
-// The strategies of shared subscriptions. All prefer members that are connected.
+// Shared subscription strategies. All of them prefer connected members.
 const (
-	// RoundRobin takes the members in turn.
+	// RoundRobin selects the members in turn.
 	RoundRobin Strategy = Strategy(route.RoundRobin)
-	// Random takes any member.
+	// Random selects a member at random.
 	Random Strategy = Strategy(route.Random)
-	// Sticky always takes the same member for the same publisher, as long as the members do not change.
+	// Sticky always selects the same member for the same publisher, as long as the members do not change.
 	Sticky Strategy = Strategy(route.Sticky)
-	// LeastInflight takes the member with the fewest messages in flight.
+	// LeastInflight selects the member with the fewest messages in flight.
 	LeastInflight Strategy = Strategy(route.LeastInflight)
 )
 
 // QueuePolicy decides what happens to a message for a session whose queue is full.
 type QueuePolicy uint8
 
-// The policies of a full queue.
+// Policies for a full queue.
 const (
 	// DropOldest drops the oldest message in the queue.
 	DropOldest QueuePolicy = QueuePolicy(sess.DropOldest)
 	// DropNew drops the new message.
 	DropNew QueuePolicy = QueuePolicy(sess.DropNew)
-	// Refuse refuses the new message for everyone, and tells its publisher.
+	// Refuse refuses the new message for all subscribers and notifies the publisher.
 	Refuse QueuePolicy = QueuePolicy(sess.Refuse)
 )
 
-// Options configure a Broker. The zero value of each field means its default.
+// Options configure a Broker. The zero value of each field selects its default.
 //
 // A field with the tag key is also a setting of `myelin serve`. The first paragraph of its comment documents both; a
 // configuration file writes 0 for -1. The tags say:
@@ -65,145 +65,147 @@ type Options struct {
 	// Listeners are opened by Serve. Default: DefaultListeners, or none if NoListeners is set.
 	Listeners   []Listener `reload:"restart"`
 	NoListeners bool       `reload:"-"`
-	// IO is the connection driver: `reactor` (only on Linux: one event loop per CPU), `goroutine` (one goroutine
-	// per connection, on every system), or `auto`, the best one for the system.
+	// IO is the connection driver: `reactor` (Linux only, one event loop per CPU), `goroutine` (all platforms, one
+	// goroutine per connection), or `auto` (the best driver for the platform).
 	IO string `key:"io" default:"auto" words:"auto reactor goroutine" reload:"restart"`
-	// Loops is the number of event loops of the reactor. 0: one for each CPU that Myelin may use.
+	// Loops is the number of reactor event loops. 0: one per CPU available to Myelin.
 	Loops int `key:"loops" range:"0..1024" reload:"restart"`
 
-	// MaxMemory is the memory for the whole process. When three quarters are used, new clients are refused (MQTT 5:
-	// reason code 0x89); from nine tenths on, QoS 0 messages are dropped, too. The same happens when the event loops
-	// are far behind. `myelin serve` also makes the garbage collector work harder to stay below it. 0: `GOMEMLIMIT`;
-	// else, in `myelin serve`, nine tenths of what the control group of the container or unit allows; else no limit.
-	// What waits for slow clients may take a quarter of it. Below 512 MiB, caches and buffers shrink in proportion.
+	// MaxMemory is the memory limit for the whole process. At 75% usage, new clients are refused (MQTT 5: reason code
+	// 0x89); at 90%, QoS 0 messages are also dropped. The same happens when the event loops fall far behind. `myelin
+	// serve` also runs the garbage collector more aggressively to stay below the limit. 0: `GOMEMLIMIT` if set;
+	// otherwise, in `myelin serve`, 90% of the cgroup limit of the container or unit; otherwise no limit. Messages
+	// queued for slow clients may use a quarter of the limit. Below 512 MiB, caches and buffers shrink proportionally.
 	//
 	// -1 means no limit.
 	MaxMemory int64 `key:"limits.memory,bytes" range:"0..1048576GiB" go:"-1.."`
-	// MaxConnections is the number of clients on all listeners. Further ones are refused (MQTT 5: reason code 0x89). 0,
-	// or a number that is too high: as many as file descriptors allow.
+	// MaxConnections is the maximum number of clients across all listeners. Additional clients are refused (MQTT 5:
+	// reason code 0x89). 0, or a value that is too high: as many as the file descriptor limit allows.
 	MaxConnections int `key:"limits.max_connections" range:"0..1073741824" reload:"restart"`
 	// ReservedFiles is how many file descriptors the broker leaves to the rest of the program, in addition to the files
 	// that are open when New is called. The descriptors for the store are reserved separately. Default: 32, but at most
 	// an eighth of the limit.
 	ReservedFiles int `reload:"-"`
-	// ConnectTimeout is the time until a new connection must have sent its complete CONNECT. A client has this time
-	// for its part of a TLS handshake, and then again for the CONNECT.
+	// ConnectTimeout is the timeout for receiving a complete CONNECT on a new connection. It applies separately to the
+	// client's part of a TLS handshake and to the CONNECT.
 	ConnectTimeout time.Duration `key:"limits.connect_timeout" default:"10s" range:"10ms..1h" reload:"restart"`
-	// MaxConnecting limits the connections without a CONNACK on all listeners. When half of them are used, silent ones
-	// have only a fifth of ConnectTimeout. At the limit, new ones wait. 0: 10000, but at most a quarter of the file
-	// descriptors.
+	// MaxConnecting is the maximum number of connections awaiting a CONNACK, across all listeners. Once half are in
+	// use, silent connections get only a fifth of ConnectTimeout. At the limit, new connections wait. 0: 10000, but at
+	// most a quarter of the file descriptors.
 	MaxConnecting int `key:"limits.max_connecting" range:"0..1073741824" reload:"restart"`
-	// MaxConnectingBytes is the memory for the data of all connections without a CONNACK. A connection that needs more
-	// than is left is closed.
+	// MaxConnectingBytes is the memory limit for data from all connections awaiting a CONNACK. A connection that would
+	// exceed it is closed.
 	MaxConnectingBytes int64 `key:"limits.max_connecting_bytes,bytes" default:"64MiB" range:"64KiB..1024GiB" reload:"restart"`
-	// MaxHandshakes limits the simultaneous TLS handshakes, about 50 KB each. Further handshakes wait. The limit stays
-	// below MaxConnecting. 0: 1024 with 512 MiB of memory, fewer with less, and up to 4096 with more.
+	// MaxHandshakes is the maximum number of concurrent TLS handshakes, which use about 50 KB each. Additional
+	// handshakes wait. The limit is kept below MaxConnecting. 0: scales with memory (1024 at 512 MiB, up to 4096).
 	MaxHandshakes int `key:"limits.max_handshakes" range:"0..1048576" reload:"restart"`
-	// MaxPacketSize is the largest packet from a client, with its fixed header. MQTT 5 clients learn it, and are
-	// disconnected if they exceed it. A larger message from an older client is acknowledged and dropped, because the
-	// client would send it again forever.
+	// MaxPacketSize is the maximum size of a packet from a client, including the fixed header. MQTT 5 clients are told
+	// the limit and are disconnected if they exceed it. An oversized message from an older client is acknowledged and
+	// dropped, because the client would otherwise resend it forever.
 	MaxPacketSize int `key:"limits.max_packet_size,bytes" default:"16MiB" range:"16..268435455" go:"0..268435460"`
-	// MaxPayloadSize is the largest payload of a message from a client. A message with a larger one is acknowledged
-	// (MQTT 5: reason code 0x97) and dropped. 0: only the packet size is limited.
+	// MaxPayloadSize is the maximum payload size of a message from a client. Larger messages are acknowledged (MQTT 5:
+	// reason code 0x97) and dropped. 0: only the packet size is limited.
 	MaxPayloadSize int `key:"limits.max_payload_size,bytes" range:"0..268435455"`
-	// MaxPartialBytes is the memory for incomplete packets over 64 KiB from all clients. Further packets wait, but a
-	// single packet is always accepted.
+	// MaxPartialBytes is the memory limit for incomplete packets over 64 KiB, across all clients. Additional packets
+	// wait, but a single packet is always accepted.
 	MaxPartialBytes int64 `key:"limits.max_partial_bytes,bytes" default:"128MiB" range:"64KiB..1024GiB"`
-	// MaxConnectSize is the largest packet from a client that has no CONNACK yet. MaxPacketSize also applies.
+	// MaxConnectSize is the maximum packet size for a client awaiting its CONNACK. MaxPacketSize also applies.
 	MaxConnectSize int `key:"limits.max_connect_packet,bytes" default:"128KiB" range:"16..268435455"`
-	// MaxKeepAlive is the longest keep alive, in whole seconds. MQTT 5 clients that ask for more, or for none, are told
-	// to use it; it is enforced for older clients. 0: as the client asks.
+	// MaxKeepAlive is the maximum keep-alive interval, in whole seconds. MQTT 5 clients that request a longer interval
+	// or no keep-alive are told to use this value; for older clients it is enforced. 0: use the client's value.
 	MaxKeepAlive uint16 `key:"limits.max_keep_alive,seconds" range:"0..18h12m15s"`
-	// ReceiveMaximum limits the unacknowledged QoS 1 and 2 messages from a client to the broker. MQTT 5 clients learn
-	// it and must keep to it.
+	// ReceiveMaximum is the maximum number of unacknowledged QoS 1 and 2 messages from a client to the broker. MQTT 5
+	// clients are told the limit and must respect it.
 	ReceiveMaximum uint16 `key:"limits.receive_maximum" default:"1024" range:"1..65535"`
-	// MaxInflight limits the unacknowledged QoS 1 and 2 messages from the broker to a client. The client's own receive
-	// maximum can be lower.
+	// MaxInflight is the maximum number of unacknowledged QoS 1 and 2 messages from the broker to a client. The
+	// client's own receive maximum can be lower.
 	MaxInflight uint16 `key:"limits.max_inflight" default:"1024" range:"1..65535"`
-	// DefaultInflight limits the unacknowledged QoS 1 and 2 messages to a client that announces no receive maximum,
-	// such as every MQTT 3.x client. A low value keeps a slow client's ping response from waiting behind its backlog,
-	// but allows only that many messages for each round trip. It is lifted for a client that acknowledges in batches.
-	// 0: only MaxInflight applies.
+	// DefaultInflight is the maximum number of unacknowledged QoS 1 and 2 messages to a client that announces no
+	// receive maximum, which includes all MQTT 3.x clients. A low value keeps a slow client's ping response from
+	// waiting behind its backlog, but allows only that many messages per round trip. The limit is lifted for clients
+	// that acknowledge in batches. 0: only MaxInflight applies.
 	DefaultInflight uint16 `key:"limits.default_inflight" range:"0..65535"`
-	// MaxInflightBytes limits the bytes of the unacknowledged messages to a client: topics, properties and payloads.
-	// One message may always be in flight, whatever its size.
+	// MaxInflightBytes is the maximum total size of unacknowledged messages to a client, counting topics, properties
+	// and payloads. One message may always be in flight, regardless of its size.
 	MaxInflightBytes int `key:"limits.max_inflight_bytes,bytes" default:"4MiB" range:"1KiB..1024GiB"`
-	// TopicAliasMaximum limits the topic aliases that an MQTT 5 client may set. -1: none.
+	// TopicAliasMaximum is the maximum number of topic aliases that an MQTT 5 client may set. -1: no aliases.
 	TopicAliasMaximum int `key:"limits.topic_alias_maximum" default:"64" range:"0..65535" go:"-1..65535"`
-	// TopicAliasOutbound limits the topic aliases that the broker sets for an MQTT 5 client that allows them. -1: none.
+	// TopicAliasOutbound is the maximum number of topic aliases that the broker sets for an MQTT 5 client that allows
+	// them. -1: no aliases.
 	TopicAliasOutbound int `key:"limits.topic_alias_outbound" default:"32" range:"0..65535" go:"-1..65535"`
-	// MaxTopicLevels limits the levels of a topic name or topic filter. 0: no limit.
+	// MaxTopicLevels is the maximum number of levels in a topic name or topic filter. 0: no limit.
 	MaxTopicLevels int `key:"limits.max_topic_levels" range:"0..65536"`
-	// MaxWillSize is the largest payload of a will. Clients with a larger one are refused (MQTT 5: reason code 0x95).
-	// 0: only the size of the CONNECT is limited.
+	// MaxWillSize is the maximum payload size of a will. Clients with a larger will are refused (MQTT 5: reason code
+	// 0x95). 0: only the size of the CONNECT is limited.
 	MaxWillSize int `key:"limits.max_will_size,bytes" range:"0..268435455"`
-	// MaxReconnects is the burst of connections that a client identifier may make in addition to one per second. After
-	// that, each connection is delayed by a second. At twice the number they are refused (MQTT 5: reason code 0x9F). A
-	// connection counts only if it replaces another one, as when two devices share an identifier, or if it arrives
-	// while clients wait to connect. -1: no limit.
+	// MaxReconnects is the burst of connections allowed per client ID, on top of one per second. Beyond that, each
+	// connection is delayed by one second. At twice this number, connections are refused (MQTT 5: reason code 0x9F). A
+	// connection counts only if it replaces another, as when two devices share a client ID, or if it arrives while
+	// clients are waiting to connect. -1: no limit.
 	MaxReconnects int `key:"limits.max_reconnects" default:"300" range:"0..1073741824" go:"-1.."`
-	// MaxSubscriptions limits the subscriptions of a client. 0: no limit.
+	// MaxSubscriptions is the maximum number of subscriptions per client. 0: no limit.
 	MaxSubscriptions int `key:"limits.max_subscriptions" range:"0..1073741824"`
-	// MaxSessionExpiry is the longest time, in whole seconds, for which the session of an offline client is kept. MQTT
-	// 5 clients are told if they ask for more. 0: as the client asks.
+	// MaxSessionExpiry is the maximum time to keep the session of an offline client, in whole seconds. MQTT 5 clients
+	// that request more are told the limit. 0: use the client's value.
 	MaxSessionExpiry uint32 `key:"limits.max_session_expiry,seconds" range:"0..1193046h28m14s"`
-	// MaxOutboundBytes limits the bytes that wait for the socket of a connection. Above it QoS 0 messages are dropped
-	// and counted; QoS 1 and 2 messages wait in the queue.
+	// MaxOutboundBytes is the maximum number of bytes waiting to be written to a connection. Above this limit, QoS 0
+	// messages are dropped and counted; QoS 1 and 2 messages stay in the queue.
 	MaxOutboundBytes int `key:"limits.max_outbound_bytes,bytes" default:"4MiB" range:"1KiB..1024GiB"`
-	// RefuseEmptyClientID refuses clients that want the broker to assign a client identifier.
+	// RefuseEmptyClientID refuses clients that ask the broker to assign a client ID.
 	RefuseEmptyClientID bool
 
-	// Queue limits the messages that wait for sessions.
+	// Queue limits the messages queued for sessions.
 	Queue QueueOptions `section:"queue" reload:"restart"`
-	// Quotas limit rates, and lower the limits above, for some clients or for all.
+	// Quotas set rate limits and lower the limits above, for some or all clients.
 	Quotas []Quota
-	// Shared says which member of a shared subscription gets a message: `round_robin`: the next one; `random`: any;
-	// `sticky`: always the same one for a publisher; `least_inflight`: the one with the fewest messages in flight.
+	// Shared says which member of a shared subscription receives a message: `round_robin` (each in turn), `random`,
+	// `sticky` (always the same member for a given publisher) or `least_inflight` (the member with the fewest messages
+	// in flight).
 	//
-	// A Go program uses the constants of Strategy, such as RoundRobin.
+	// In Go, use the Strategy constants, such as RoundRobin.
 	Shared Strategy `key:"shared.strategy" default:"round_robin" words:"round_robin random sticky least_inflight"`
-	// NoShared refuses new shared subscriptions (reason code 0x9E). Otherwise a client that may read a topic can join
-	// any group for it, and so take messages from the other members.
+	// NoShared says whether to refuse new shared subscriptions (reason code 0x9E). If they are allowed, any client that
+	// may read a topic can join any group for it and take messages away from the other members.
 	NoShared bool `key:"shared.disabled"`
 	// Retain limits the retained messages.
 	Retain RetainOptions `section:"retain" reload:"restart"`
-	// Sparkplug says whether the broker is a Sparkplug 3.0 aware server: it retains each NBIRTH and DBIRTH below
-	// `$sparkplug/certificates/`, closes `$sparkplug/` to publishers, and gives an NDEATH will the time at which it is
-	// published.
+	// Sparkplug says whether the broker acts as a Sparkplug 3.0 aware server. If so, it retains each NBIRTH and DBIRTH
+	// under `$sparkplug/certificates/`, blocks publishing to `$sparkplug/`, and sets the timestamp of an NDEATH will to
+	// the time it is published.
 	Sparkplug bool `key:"sparkplug" reload:"restart"`
 
 	// DataDir is the directory for sessions, their queues and retained messages. It is created with mode 0700. Default:
 	// they are kept in memory.
 	DataDir string `reload:"restart"`
-	// Durability is what an acknowledgement promises if there is a DataDir. "fsync", the default: the message is on the
-	// disk. "async": it will be on the disk within a second. "memory": DataDir is not used, and nothing survives a
-	// restart.
+	// Durability is what an acknowledgement guarantees if DataDir is set. "fsync", the default: the message is on disk.
+	// "async": it will be on disk within a second. "memory": DataDir is not used, and nothing survives a restart.
 	Durability string `reload:"restart"`
 
-	// MinFreeDisk is the free space on the disk of the data directory below which it counts as full. QoS 1 and 2
-	// messages that must be stored are then refused (MQTT 5: reason code 0x97), until there is a quarter more. 0: 64
-	// MiB, but at most an eighth of the disk. In a cluster 0 is 256 MiB, and a node stops below an eighth of the value.
+	// MinFreeDisk is the minimum free space on the data directory's disk. Below it, the disk counts as full, and QoS 1
+	// and 2 messages that must be stored are refused (MQTT 5: reason code 0x97) until free space is 25% above this
+	// value. 0: 64 MiB, but at most an eighth of the disk. In a cluster, 0 means 256 MiB, and a node stops below an
+	// eighth of the value.
 	//
 	// If it is negative, the disk counts as full only when a write fails.
 	MinFreeDisk int64 `key:"disk.min_free,bytes" range:"0..1048576GiB" go:".." reload:"restart"`
-	// SaveInterval is the longest time until retained and queued QoS 0 messages are on the disk. No client waits for
-	// them, so they are written in batches, which spares an SD card. A crash can lose the messages of one interval. It
-	// has no effect in a cluster. -1: they are written at once.
+	// SaveInterval is the maximum delay before retained and queued QoS 0 messages are written to disk. No client waits
+	// for these writes, so they are batched to reduce SD card wear. A crash can lose one interval's messages. This
+	// setting has no effect in a cluster. -1: write immediately.
 	SaveInterval time.Duration `key:"disk.save_interval,seconds" default:"1m" range:"0..24h" go:".." reload:"restart"`
 
-	// SysInterval says how often the topics under $SYS/broker/ are updated. A configuration takes whole seconds. -1:
-	// they do not exist.
+	// SysInterval is the interval between updates of the $SYS/broker/ topics. In a configuration, use whole seconds.
+	// -1: disable these topics.
 	SysInterval time.Duration `key:"sys.interval,seconds" default:"10s" range:"0..24h" go:".." reload:"restart"`
-	// SysClients says whether the broker keeps a retained message on `$SYS/clients/ID` that says whether the client is
-	// online. All nodes of a cluster need the same value.
+	// SysClients says whether to publish each client's online status as a retained message on `$SYS/clients/ID`. All
+	// nodes of a cluster must use the same value.
 	SysClients bool `key:"sys.clients" reload:"restart"`
-	// ShutdownGrace is the time that a stop (SIGTERM) may take to disconnect clients and write pending data. After it,
-	// connections are closed at once.
+	// ShutdownGrace is the time allowed at shutdown (SIGTERM) for disconnecting clients and writing pending data. After
+	// that, connections are closed immediately.
 	//
-	// In a Go program a stop begins when the context of Serve is done.
+	// In a Go program, shutdown starts when the context passed to Serve is done.
 	ShutdownGrace time.Duration `key:"shutdown_grace" default:"10s" range:"10ms..1h"`
-	// ShutdownDisconnect says whether a stop sends a DISCONNECT with reason code 0x8B to MQTT 5 clients. Otherwise
-	// their connections are only closed, because programs with libmosquitto before 2.0.15 do not reconnect after a
+	// ShutdownDisconnect says whether to send MQTT 5 clients a DISCONNECT with reason code 0x8B at shutdown. Otherwise
+	// their connections are simply closed, because clients using libmosquitto before 2.0.15 do not reconnect after a
 	// DISCONNECT.
 	ShutdownDisconnect bool `key:"shutdown_disconnect"`
 	// ResponseInformation is sent to MQTT 5 clients that ask for it. It is a prefix for response topics.
@@ -213,28 +215,28 @@ type Options struct {
 	Authenticator Authenticator `reload:"-"`
 	// Authorizer decides who may publish and subscribe to which topics. Default: everything is allowed.
 	Authorizer Authorizer `reload:"-"`
-	// UseCatalog gets the catalog of the store, whose type other modules cannot name.
+	// UseCatalog receives the store's catalog, whose type other modules cannot name.
 	//
 	// Deprecated: only `myelin serve` needs it.
 	UseCatalog func(store.Catalog) error `reload:"-"`
-	// OnPublish may change or refuse each message of a client or bridge, after the access rules and the check for QoS 2
-	// duplicates, and each will when it is due. It does not see the messages of Broker.Publish. m is a copy. The access
-	// rules do not check a changed topic, but the broker's own topics stay closed. A change of the QoS is ignored.
+	// OnPublish may change or refuse each message from a client or bridge, after the ACL and QoS 2 duplicate checks,
+	// and each will when it is due. It is not called for Broker.Publish. m is a copy. A changed topic is not checked
+	// against the ACL, but the broker's own topics remain protected. Changes to the QoS are ignored.
 	//
-	// A code from 0x80 on refuses the message, which is counted as DropHook. An MQTT 5 client gets that code, or 0x80
-	// if a PUBACK cannot have it. OnPublish is called from several goroutines, mostly event loops. It must return
+	// A code of 0x80 or above refuses the message, which is counted as DropHook. An MQTT 5 client gets that code, or
+	// 0x80 if a PUBACK cannot carry it. OnPublish is called from several goroutines, mostly event loops. It must return
 	// immediately, and must not call the broker.
 	OnPublish func(c *Client, m *Message) packet.Reason `reload:"-"`
 	// Events are called when something happens.
 	Events Events `reload:"-"`
-	// Logger gets a line for each refused connection and packet, and for each reason to drop a client's messages.
-	// Default: slog.Default().
+	// Logger receives a line for each refused connection or packet, and for each reason for dropping a client's
+	// messages. Default: slog.Default().
 	Logger *slog.Logger `reload:"-"`
-	// LimitLog keeps misbehaving clients from filling the log: a line that a client causes again and again is written
-	// once, and then once an hour with the number of omitted lines ("left_out").
+	// LimitLog keeps misbehaving clients from filling the log: a line that a client triggers repeatedly is written
+	// once, then once an hour with the number of omitted lines ("left_out").
 	LimitLog bool `reload:"-"`
-	// LogConnections logs each client that connects or disconnects, at the level `info`. Without it, the log has only
-	// connections with a problem.
+	// LogConnections says whether to log every client connect and disconnect, at level `info`. Otherwise only
+	// connections with a problem are logged.
 	LogConnections bool `key:"log.connections"`
 	// dataFS is the file system of DataDir, for tests. Default: the operating system's.
 	dataFS disk.FS
@@ -267,34 +269,35 @@ type Options struct {
 	Version string `reload:"restart"`
 }
 
-// QueueOptions limit the messages that wait for sessions.
+// QueueOptions limit the messages queued for sessions.
 type QueueOptions struct {
-	// MaxMessages limits the messages that wait for a client that is offline or too slow. Unless it is set, a burst
-	// with QoS 1 or 2 for a connected client may exceed the default while memory and disk space allow. -1: no limit.
+	// MaxMessages is the maximum number of messages queued for an offline or slow client. If unset, a QoS 1 or 2 burst
+	// for a connected client may exceed the default while memory and disk space allow. -1: no limit.
 	MaxMessages int `key:"max_messages" default:"10000" range:"0..1073741824" go:"-1.."`
-	// MaxBytes limits the bytes of the messages that wait for a client, topics and payloads together. Unless it is
-	// set, a burst may exceed this default, too. -1: no limit.
+	// MaxBytes is the maximum total size of the messages queued for a client, counting topics and payloads. If unset, a
+	// burst may also exceed this default. -1: no limit.
 	MaxBytes int `key:"max_bytes,bytes" default:"32MiB" range:"0..1024GiB" go:"-1.."`
-	// TotalMessages limits the messages that wait for all persistent sessions. At the limit `drop_oldest` takes from
-	// the longest queue; the other policies spare connected clients. Messages in memory for slow clients without a
-	// persistent session have a limit of their own, equally high; there the longest queues lose first. -1: no limit.
+	// TotalMessages is the maximum number of messages queued across all persistent sessions. At the limit,
+	// `drop_oldest` drops from the longest queue; the other policies exempt connected clients. Messages in memory for
+	// slow clients without a persistent session have a separate limit of the same size, which drops from the longest
+	// queues first. -1: no limit.
 	TotalMessages int `key:"total_messages" default:"10000000" range:"0..1099511627776" go:"-1.."`
-	// TotalBytes limits the bytes of the messages that wait for all persistent sessions, topics and payloads together.
-	// On disk the free space also limits them. 0: no limit on disk; in memory 1GiB, but at most a quarter of
-	// `limits.memory`. In memory, properties count too.
+	// TotalBytes is the maximum total size of the messages queued across all persistent sessions, counting topics and
+	// payloads. On disk, free space is also a limit. 0: no limit on disk; 1GiB in memory, but at most a quarter of
+	// `limits.memory`. In memory, properties also count.
 	//
 	// -1 means no limit in memory either.
 	TotalBytes int `key:"total_bytes,bytes" range:"0..1048576GiB" go:"-1.."`
-	// Policy says what a full queue does: drop its oldest message, drop the new one, or refuse the publisher (MQTT 5:
-	// reason code 0x97).
+	// Policy is the action when a queue is full: drop the oldest message, drop the new message, or refuse the publish
+	// (MQTT 5: reason code 0x97).
 	Policy QueuePolicy `key:"policy" default:"drop_oldest" words:"drop_oldest drop_new refuse"`
-	// MinRate is the number of messages per second that a connected subscriber must take for publishers to wait while
-	// they fill its queue with QoS 1 or 2. A message over 1 KiB counts once for each KiB. A slower subscriber delays
-	// them for ten seconds at most. 0: publishers never wait for subscribers.
+	// MinRate is the minimum rate, in messages per second, at which a connected subscriber must receive for publishers
+	// to wait while they fill its queue at QoS 1 or 2. A message over 1 KiB counts once per KiB. A slower subscriber
+	// delays publishers for at most ten seconds. 0: publishers never wait for subscribers.
 	//
 	// -1 means the same as 0.
 	MinRate int `key:"min_rate" range:"0..1000000" go:"-1..1000000"`
-	// QoS0 says whether QoS 0 messages also wait for offline clients. Messages of shared subscriptions never do.
+	// QoS0 says whether to also queue QoS 0 messages for offline clients. This never applies to shared subscriptions.
 	QoS0 bool `key:"qos0"`
 }
 
@@ -302,11 +305,12 @@ type QueueOptions struct {
 type RetainOptions struct {
 	// Disabled refuses retained messages. MQTT 5 clients are told in the CONNACK.
 	Disabled bool
-	// MaxMessages is the number of retained messages. Further ones are delivered and not retained. 0: as many as the
-	// memory limit allows.
+	// MaxMessages is the maximum number of retained messages. Additional messages are delivered but not retained. 0: as
+	// many as the memory limit allows.
 	MaxMessages int `key:"max_messages" range:"0..1073741824"`
-	// MaxBytes limits the bytes of the retained messages: topics, properties and payloads. 0: about a third of the
-	// memory limit. Without one, `myelin serve` takes the memory of the machine, unless it is a node of a cluster.
+	// MaxBytes is the maximum total size of retained messages, counting topics, properties and payloads. 0: about a
+	// third of the memory limit. Without a memory limit, `myelin serve` uses the machine's memory size instead, except
+	// on a cluster node.
 	MaxBytes int64 `key:"max_bytes,bytes" range:"0..1024GiB"`
 }
 
@@ -337,8 +341,8 @@ const (
 	MaxPacketSize = 268_435_455 + 5
 )
 
-// DefaultListeners returns the listeners that are used if Options name none. Both accept connections from this machine
-// only.
+// DefaultListeners returns the listeners used if Options specify no listeners. Both accept connections from this
+// machine only.
 func DefaultListeners() []Listener {
 	return []Listener{{URL: "tcp://localhost:1883"}, {URL: "ws://localhost:8083/mqtt"}}
 }

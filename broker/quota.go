@@ -11,32 +11,32 @@ import (
 // Quota limits the rates and sizes for a group of clients, or for all clients.
 type Quota struct {
 	// Users, Roles and Listeners (their URLs) select the clients. An empty list selects all. Roles need an Authorizer
-	// that is a RoleProvider, or a Client.Grant with a method `Roles() []string`. For each client the first Quota in
-	// Options.Quotas that selects it applies.
+	// that is a RoleProvider, or a Client.Grant with a method `Roles() []string`. The first matching Quota in
+	// Options.Quotas applies to each client.
 	Users, Roles, Listeners []string
-	// Client is for each client, User for all clients with the same user name together, and Listener for all clients of
-	// a listener together.
+	// Client applies to each client, User to all clients with the same user name combined, and Listener to all clients
+	// of a listener combined.
 	Client   Rates `prefix:"client_" whose:"a client"`
 	User     Rates `prefix:"user_" whose:"all clients of one user name together"`
 	Listener Rates `prefix:"listener_" whose:"all clients of one listener together"`
-	// Over says what happens to a client that sends more than its quota: `slow`: the broker reads more slowly from it;
-	// `refuse`: its messages are refused (MQTT 5: reason code 0x97; older clients are slowed); `disconnect`: it is
-	// disconnected (0x96). Listeners, users and roles can have their own quotas, see docs/tasks/limits.md.
+	// Over is the action when a client sends more than its quota: `slow` (read from it more slowly), `refuse` (refuse
+	// its messages with MQTT 5 reason code 0x97; older clients are throttled) or `disconnect` (reason code 0x96).
+	// Listeners, users and roles can have their own quotas; see docs/tasks/limits.md.
 	Over OverQuota `key:"over" default:"slow" words:"slow refuse disconnect"`
 	Bounds
 }
 
 // Rates are limits per second. The message rates count PUBLISH packets, and the byte rates count all packets.
 type Rates struct {
-	// MessagesIn limits the messages per second from the clients. A second's worth may arrive in one burst. 0: no
-	// limit.
+	// MessagesIn is the maximum number of messages per second from the clients. Bursts of up to one second's worth are
+	// allowed. 0: no limit.
 	MessagesIn float64 `key:"messages_in,whole" range:"0..1099511627776"`
-	// BytesIn limits the bytes per second from the clients, in the same way.
+	// BytesIn is the maximum number of bytes per second from the clients, applied in the same way.
 	BytesIn float64 `key:"bytes_in,bytes" range:"0..1024GiB"`
-	// MessagesOut limits the messages per second to the clients. Further messages wait in the client's queue, or are
-	// dropped if they have QoS 0.
+	// MessagesOut is the maximum number of messages per second to the clients. Excess messages wait in the client's
+	// queue, or are dropped if they are QoS 0.
 	MessagesOut float64 `key:"messages_out,whole" range:"0..1099511627776"`
-	// BytesOut limits the bytes of messages per second to the clients, in the same way.
+	// BytesOut is the maximum number of message bytes per second to the clients, applied in the same way.
 	BytesOut float64 `key:"bytes_out,bytes" range:"0..1024GiB"`
 }
 
@@ -50,14 +50,14 @@ func limitsOut(r Rates) bool { return r.MessagesOut > 0 || r.BytesOut > 0 }
 // quota are queued, or dropped if they have QoS 0.
 type OverQuota uint8
 
-// What happens to a client that is over its quota.
+// Actions for a client that exceeds its quota.
 const (
 	// Slow stops reading from the client until it is within its quota again.
 	Slow OverQuota = iota
 	// RefuseMessages refuses the client's QoS 1 and 2 messages with reason code 0x97, and drops its QoS 0 messages.
-	// MQTT 3.x clients cannot be told, and are slowed down instead.
+	// MQTT 3.x clients cannot be notified, so they are throttled instead.
 	RefuseMessages
-	// Disconnect ends its connection with reason code 0x96.
+	// Disconnect disconnects the client with reason code 0x96.
 	Disconnect
 )
 

@@ -14,7 +14,7 @@ import (
 // returns false, the broker makes that call in one case only: before resending an unacknowledged message that no longer
 // matches any subscription.
 //
-// While Filters returns true, a client whose will is denied connects without its will. Otherwise it is refused.
+// While Filters returns true, a client whose will is denied connects without its will. Otherwise the client is refused.
 type ReadFilter interface {
 	Authorizer
 	// Filters reports whether each delivery has to be checked. Epoch must change whenever the result changes.

@@ -13,11 +13,11 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// Reauthorize checks all subscriptions of connected clients with the Authorizer again. Call it after the access rules
-// have changed. It returns before the checks are done.
+// Reauthorize rechecks all subscriptions of connected clients with the Authorizer. Call it after the ACL changes. It
+// returns before the checks are complete.
 //
 // A subscription that is now denied is suspended until it is allowed again, and its queued messages are not delivered.
-// Neither are queued messages of a subscription that the client has ended. Absent clients are checked when they
+// Neither are queued messages of a subscription that the client has removed. Offline clients are checked when they
 // reconnect. A will is checked against the rules in force when it is due.
 func (b *Broker) Reauthorize() {
 	if b.options().Authorizer == nil {

@@ -9,9 +9,9 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Redirection says where a broker sends its clients.
+// Redirection specifies where a broker redirects its clients.
 type Redirection struct {
-	// Servers are given to MQTT 5 clients in turn, as the Server Reference. There may be none.
+	// Servers are given to MQTT 5 clients in turn, as the Server Reference. The list may be empty.
 	Servers []string
 	// Permanent selects reason code 0x9D (Server moved) instead of 0x9C (Use another server).
 	Permanent bool

@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// SessionCursor is a position in the list of all sessions. It is valid until the broker ends. 0 is the beginning. A
-// session never changes its position, so it is listed exactly once even if other sessions begin or end meanwhile.
+// SessionCursor is a position in the list of all sessions. It is valid until the broker stops. 0 is the beginning. A
+// session never changes its position, so it is listed exactly once even if other sessions start or end meanwhile.
 type SessionCursor uint64
 
 // place returns the position of the session whose identifier has this hash. Positions are ordered by shard first, and

@@ -11,8 +11,8 @@ import (
 // Reload applies new options to the running broker. It returns the names of the changed settings in two lists: the
 // settings that were applied, and the settings that need a restart.
 //
-// Events, OnPublish and Logger never change. Authenticator and Authorizer stay if o has none. A connection keeps the
-// limits that its CONNACK announced. To open and close listeners, use SetListeners.
+// Events, OnPublish and Logger never change. Authenticator and Authorizer are kept if o does not set them. A connection
+// keeps the limits that its CONNACK announced. To open and close listeners, use SetListeners.
 func (b *Broker) Reload(o Options) (applied, needRestart []string, err error) {
 	if err := o.Validate(); err != nil {
 		return nil, nil, fmt.Errorf("check options: %w", err)

@@ -30,7 +30,7 @@ func stillValid(a Authenticator, c *Client) bool {
 }
 
 // RevalidateClients disconnects the clients that would no longer be accepted, with reason code 0x87. Call it after the
-// rules about who may connect have changed. It returns before the work is done.
+// authentication or connection rules change. It returns before the work is done.
 //
 // Each client is checked against Listener.Access and Listener.Trusts. If the Authenticator implements Revalidator, it
 // is asked too. If the Authenticator implements UserKeeper, the sessions of deleted users are ended.

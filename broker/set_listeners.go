@@ -18,9 +18,9 @@ var errListenerClosed = errors.New("the listener is closed")
 // other open listeners are closed, and their clients are disconnected. The remaining entries of the list are opened. A
 // listener whose socket was supplied in Listener.Open cannot be closed.
 //
-// SetListeners calls the function apply once the change can no longer fail. No client is admitted while apply runs, so
-// apply can replace the rules in several steps. On a listener that is kept, a new CONNECT waits until apply returns. A
-// CONNECT that is already being checked is refused with reason code 0x88.
+// SetListeners calls apply once the change can no longer fail. No client is admitted while apply runs, so apply can
+// replace the rules in several steps. On a listener that is kept, a new CONNECT waits until apply returns. A CONNECT
+// that is already being checked is refused with reason code 0x88.
 //
 // If SetListeners fails, it does not call apply, and restores the previous listeners. If a listener cannot be reopened,
 // the error says so. Do not call SetListeners concurrently with itself, Listen or Reload.

@@ -13,12 +13,12 @@ import (
 // slices are valid only until the callback returns.
 type TapEvent struct {
 	Kind TapKind
-	// Connection identifies the connection. It can be compared, and is zero for messages of the program itself.
+	// Connection identifies the connection. It is comparable, and is zero for messages from the embedding program.
 	Connection TapConnection
 	// Client describes the client. Before the CONNECT, only Address and Listener are set.
 	Client Client
-	// Head and Payload together are the packet. Payload is nil for a packet that is not a PUBLISH to a client. A packet
-	// that is too large lacks its end.
+	// Head and Payload together are the packet. Payload is nil for a packet that is not a PUBLISH to a client. An
+	// oversized packet is truncated.
 	Head, Payload []byte
 	// Topic is the topic name of a PUBLISH, even if the packet has only a topic alias.
 	Topic []byte
@@ -26,28 +26,28 @@ type TapEvent struct {
 	// 0.
 	Token uint64
 	// To lists up to 100 recipients of a MessageRouted, and Recipients is their total number. In-process subscriptions
-	// are left out.
+	// are omitted.
 	To         []Recipient
 	Recipients int
-	// Absent has the first sessions that miss a MessageRouted, at most 100: their clients are away, and the message or
-	// the subscription has QoS 0.
+	// Absent lists up to the first 100 sessions that miss a MessageRouted because the client is offline and the message
+	// or subscription is QoS 0.
 	Absent []string
-	// Elsewhere has the first subscribers that are not connected to this node of a cluster, at most 100. The access
-	// rules may still exclude them.
+	// Elsewhere lists up to the first 100 subscribers that are not connected to this cluster node. The ACL may still
+	// exclude them.
 	Elsewhere []RemoteSubscriber
 	// QoS and Retain describe the message of a MessageRouted.
 	QoS    packet.QoS
 	Retain bool
 	// Will means that the message of a MessageRouted is the will of Client, of which only ID is known.
 	Will bool
-	// Err is why a packet cannot be parsed, why the store has refused a message, or why a connection has ended.
+	// Err is why a packet cannot be parsed, the store refused a message, or a connection closed.
 	Err error
 }
 
-// TapKind is what a TapEvent is about.
+// TapKind is the type of a TapEvent.
 type TapKind uint8
 
-// The kinds of events.
+// Event kinds.
 const (
 	// PacketReceived: a client has sent a packet, which is about to be handled.
 	PacketReceived TapKind = iota
@@ -56,11 +56,11 @@ const (
 	// MessageRouted: the recipients of a published message are known. Topic and Payload describe the message.
 	MessageRouted
 	// MessageStored: the store has written a message that was published with QoS 1 or 2, or has refused it. A message
-	// that need not be stored has no such event.
+	// that need not be stored produces no such event.
 	MessageStored
 	// ConnectionEnded is the last event of a connection.
 	ConnectionEnded
-	// MessageSetAside and MessageDropped: a forward is about to acknowledge a message that it has not passed on. The
+	// MessageSetAside and MessageDropped: a forward is about to acknowledge a message that it has not forwarded. The
 	// event has only Client.ID, Topic, Payload, and the reason in Err.
 	MessageSetAside
 	MessageDropped
@@ -69,7 +69,7 @@ const (
 // TapConnection identifies a connection in a TapEvent.
 type TapConnection struct{ io *transport.Conn }
 
-// Recipient is a session that gets a message.
+// Recipient is a session that receives a message.
 //
 //	ClientID string
 //	Shared   bool // chosen from the members of a shared subscription
@@ -85,9 +85,9 @@ type RemoteSubscriber = event.RemoteSubscriber
 // maxRecipients is the maximum length of each list of subscribers in a TapEvent.
 const maxRecipients = 100
 
-// Tap calls f for all packets of all clients, and for the path of their messages, until stop is called; calls that have
-// begun may end later. Passwords and payloads are in the packets. f is called from any goroutine, must return
-// immediately, and must not call the broker. Without a tap there is no overhead.
+// Tap calls f for all packets of all clients, and for the path of their messages, until stop is called; calls in
+// progress may finish later. The packets include passwords and payloads. f may be called from any goroutine, must
+// return immediately, and must not call the broker. Without a tap there is no overhead.
 func (b *Broker) Tap(f func(*TapEvent)) (stop func()) {
 	return b.events.Read(func(e event.Event) { f(newTapEvent(&e)) }, slices.Collect(maps.Keys(tapKinds))...)
 }

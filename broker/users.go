@@ -10,8 +10,8 @@ import (
 )
 
 // UserKeeper is an Authenticator whose users can be deleted. The broker ends the sessions of a deleted user without
-// publishing their wills, so that a new user of that name inherits nothing. It asks about all sessions at its start and
-// at RevalidateClients. Both methods must return immediately, and must not call the broker.
+// publishing their wills, so that a new user of that name inherits nothing. It checks all sessions at startup and on
+// RevalidateClients. Both methods must return immediately, and must not call the broker.
 type UserKeeper interface {
 	Authenticator
 	// UserID returns a short string that distinguishes the client's user from earlier and later users of the same name,
@@ -28,8 +28,8 @@ type UserState uint8
 const (
 	// UserExists means that nothing changes.
 	UserExists UserState = iota
-	// UserMissing means that the user may come back. Its sessions stay, but wills that are due meanwhile are not
-	// published. The broker asks again every few seconds.
+	// UserMissing means that the user may come back. Its sessions stay, but wills that become due in the meantime are
+	// not published. The broker asks again every few seconds.
 	UserMissing
 	// UserDeleted ends the user's sessions.
 	UserDeleted

@@ -204,8 +204,8 @@ func (c *Client) Connect(ctx context.Context) error {
 	}
 }
 
-// Close closes the connection without DISCONNECT, so the server publishes the will. Pending calls end with
-// ErrClosed; a Store keeps messages that were not acknowledged.
+// Close closes the connection without DISCONNECT, so the server publishes the will. Pending calls fail with ErrClosed;
+// a Store keeps messages that were not acknowledged.
 //
 // Close waits for the client's reader and writer. With a Store it also waits up to Options.AckTimeout for the
 // running handler, so that a QoS 2 message is not delivered again.
@@ -247,11 +247,11 @@ func (c *Client) endWith(err error, lingers bool) {
 	c.mu.Unlock()
 }
 
-// Done returns a channel that is closed when the client is Closed. If the client closed because its connection ended,
-// the handlers have by then processed all received messages.
+// Done returns a channel that is closed when the client is Closed. If the client closed because its connection was
+// closed, the handlers have by then processed all received messages.
 func (c *Client) Done() <-chan struct{} { return c.done }
 
-// Err returns the reason why the client is Closed. It is nil before that, and after Disconnect or Close.
+// Err returns why the client is Closed. It is nil before that, and after Disconnect or Close.
 func (c *Client) Err() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -297,7 +297,7 @@ func (c *Client) State() ConnState {
 // Stats counts events since New.
 type Stats struct {
 	Connects              uint64 // successful connections
-	Sent, Arrived         uint64 // messages, including repeated ones
+	Sent, Arrived         uint64 // messages, including resends
 	PacketsIn, PacketsOut uint64 // packets of all types, counted after the CONNACK
 	BytesIn, BytesOut     uint64
 	Acknowledged          uint64 // QoS 1 and 2 messages whose handshake is complete
@@ -305,14 +305,13 @@ type Stats struct {
 	Duplicates            uint64 // repeated QoS 2 messages that were suppressed
 	Unwanted              uint64 // messages without a handler that were discarded; see Options.OnMessage
 	Undecryptable         uint64 // messages that Options.Encryption refused
-	// Dropped counts messages that ended with ErrDropped, ErrExpired, ErrTooLong or ErrUndeliverable, QoS 0 messages
+	// Dropped counts messages that failed with ErrDropped, ErrExpired, ErrTooLong or ErrUndeliverable, QoS 0 messages
 	// lost with their connection or beyond the limit of Options.Inbox, received messages above Options.MaxPacket, and
 	// received messages whose handlers had not run when the client or their session ended.
 	Dropped uint64
-	// Queued, Inflight and Unhandled are current values: messages waiting to be sent, for an acknowledgement, and
-	// for a handler.
+	// Queued, Inflight and Unhandled are current values: messages waiting to be sent, acknowledged and handled.
 	Queued, Inflight, Unhandled int
-	// Unclaimed is the current number of messages that wait for a call of Subscribe; see Options.OnMessage.
+	// Unclaimed is the current number of messages waiting for a call to Subscribe; see Options.OnMessage.
 	Unclaimed int
 }
 

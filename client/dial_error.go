@@ -17,7 +17,7 @@ type DialError struct {
 	Err error
 }
 
-// Error returns a text such as `connect to 127.0.0.1:1883: connection refused`.
+// Error returns a message such as `connect to 127.0.0.1:1883: connection refused`.
 func (e *DialError) Error() string { return e.internal().Error() }
 
 // Unwrap returns an error that wraps Err.
@@ -34,20 +34,20 @@ func (e *DialError) internal() *dial.Error {
 // status other than 101.
 type StatusError struct {
 	Code int
-	// Location is the target of a redirection.
+	// Location is the target of a redirect.
 	Location string
 	// Text is the beginning of the response body if it is plain text.
 	Text string
 }
 
-// Error returns a text such as `HTTP 404 Not Found`.
+// Error returns a message such as `HTTP 404 Not Found`.
 func (e *StatusError) Error() string { return (*dial.StatusError)(e).Error() }
 
 // Unwrap lets Hint recognize the error.
 func (e *StatusError) Unwrap() error { return (*dial.StatusError)(e) }
 
 // Hint returns a short suggestion for an error from LoadTLS or from connecting, for example if the port is wrong or a
-// certificate has expired. It returns an empty string if there is none.
+// certificate has expired. It returns an empty string if it has no suggestion.
 func Hint(err error) string {
 	hint := dial.Hint(err)
 	if hint == "" && errors.Is(err, errUnanswered) {

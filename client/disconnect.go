@@ -16,12 +16,12 @@ const disconnectGrace = time.Second
 
 var errDisconnectNotSent = errors.New("DISCONNECT was not sent, so the server takes the connection for broken")
 
-// Disconnect waits until all messages are acknowledged or ctx ends, then sends DISCONNECT and closes the client. It
-// sends DISCONNECT even if ctx has ended; see DisconnectWith.
+// Disconnect waits until all messages are acknowledged or ctx is done, then sends DISCONNECT and closes the client. It
+// sends DISCONNECT even if ctx is done; see DisconnectWith.
 //
 // With Options.SessionExpiry and without Options.Inline, Disconnect first lets the running handler finish, so that the
 // server does not repeat its message. Later QoS 1 and 2 messages stay in the session. The handler has up to
-// Options.AckTimeout, but only one more second once ctx has ended.
+// Options.AckTimeout, but only one more second once ctx is done.
 func (c *Client) Disconnect(ctx context.Context) error {
 	if c.o.SessionExpiry != 0 {
 		c.finishHandler(ctx)
@@ -47,7 +47,7 @@ func (c *Client) finishHandler(ctx context.Context) {
 	}
 }
 
-// Flush waits until all messages are acknowledged. It returns early when ctx or the client ends.
+// Flush waits until all messages are acknowledged. It returns early if ctx is done or the client closes.
 func (c *Client) Flush(ctx context.Context) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -62,9 +62,9 @@ func (c *Client) Flush(ctx context.Context) error {
 // DisconnectWith immediately sends the DISCONNECT packet d and closes the client. Use it, for example, to request the
 // will message with packet.DisconnectWithWillMessage, or to change the Session Expiry Interval.
 //
-// It waits up to Options.AckTimeout for the server to close the connection. Once ctx has ended, it waits at most one
-// more second. It returns an error if d could not be sent in that time. If the connection breaks before d is sent, that
-// is an error only when a will is set. Without a connection, DisconnectWith only closes the client.
+// It waits up to Options.AckTimeout for the server to close the connection. Once ctx is done, it waits at most one more
+// second. It returns an error if d could not be sent in that time. If the connection breaks before d is sent, that is
+// an error only when a will is set. Without a connection, DisconnectWith only closes the client.
 func (c *Client) DisconnectWith(ctx context.Context, d *packet.Disconnect) error {
 	c.noteCloser()
 	c.mu.Lock()

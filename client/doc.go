@@ -8,10 +8,10 @@
 //		client.Filter("sensors/#", 1))
 //	_, err = c.Publish(ctx, &client.Message{Topic: "sensors/7", Payload: []byte("21.5"), QoS: 1})
 //
-// Each client runs one goroutine that connects and reads and one that writes. A third runs while messages wait for
+// Each client runs one goroutine that connects and reads, and one that writes. A third runs while messages wait for
 // handlers.
 //
-// To read the source, start with Options in options.go and Client in client.go. run.go manages connections,
-// write.go sends and read.go receives. dispatch.go calls the handlers, and backlog.go limits what waits for them.
-// File, in file.go, is a Store that keeps a session on disk.
+// To read the source, start with Options in options.go and Client in client.go. run.go manages connections, write.go
+// sends and read.go receives. dispatch.go calls the handlers, and backlog.go limits their backlog. File, in file.go, is
+// a Store that keeps a session on disk.
 package client

@@ -10,8 +10,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Encryption encrypts and decrypts payloads from end to end. Its methods may be called from any goroutine, and must not
-// change the payload that they get.
+// Encryption encrypts and decrypts payloads end to end. Its methods may be called from any goroutine, and must not
+// change the payload passed to them.
 //
 // An Encryption that leaves some topics unencrypted should also have the method Encrypts(topic string) bool. Request
 // and Respond use it to keep the response to an encrypted request encrypted.
@@ -26,7 +26,7 @@ type Encryption interface {
 
 // ReplayMemory is an Encryption that records received messages in a file, so that it recognizes replayed messages even
 // after the program restarts. The client uses this feature if Options.Store is a *File, and places the record in that
-// store's folder.
+// store's directory.
 type ReplayMemory interface {
 	Encryption
 	// Remember loads the record of received messages from file, and adds to that record until the returned Closer is

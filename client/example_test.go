@@ -105,11 +105,11 @@ func ExampleOpenFile() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	// It is on disk when PublishAsync returns, whether there is a connection or not.
+	// The message is on disk when PublishAsync returns, even without a connection.
 	if err := c.PublishAsync(context.Background(), &client.Message{Topic: "meter/7", Payload: []byte("42"), QoS: 2}, nil); err != nil {
 		log.Fatal(err)
 	}
-	// Here the program would call c.Connect. This one ends.
+	// A real program would call c.Connect here. This one exits.
 	c.Close()
 	session.Close()
 

@@ -9,12 +9,12 @@ import (
 
 // FileOptions configures a File.
 type FileOptions struct {
-	// NoSync makes Commit return before the records are on disk. They then survive a crash of the program but not a
-	// power failure, after which OpenFile may report damage. Close still syncs the file.
+	// NoSync makes Commit return before the records are on disk. They then survive a program crash but not a power
+	// failure, after which OpenFile may report damage. Close still syncs the file.
 	NoSync bool
 }
 
-// File is a Store that keeps a session in a folder. Each Commit appends to a log, which is rewritten when more than
+// File is a Store that keeps a session in a directory. Each Commit appends to a log, which is rewritten when more than
 // half of it is obsolete. Packets are not kept in memory.
 type File struct {
 	mu           sync.Mutex
@@ -33,10 +33,10 @@ type File struct {
 
 var _ Store = (*File)(nil)
 
-// OpenFile opens the session in a folder and locks the folder. It creates the folder if necessary. An incomplete
-// Commit at the end of the log, left by a crash, is removed; see Cut.
+// OpenFile opens the session in a directory and locks the directory. It creates the directory if necessary. An
+// incomplete Commit at the end of the log, left by a crash, is removed; see Cut.
 //
-// The error wraps ErrFileInUse if another File has the folder open, a *FileFormatError if the log has an unknown
+// The error wraps ErrFileInUse if another File has the directory open, a *FileFormatError if the log has an unknown
 // format version, or a *FileDamageError if the log is damaged.
 func OpenFile(dir string, o FileOptions) (*File, error) {
 	d, err := openFolder(dir, !o.NoSync)
@@ -96,9 +96,8 @@ func (f *File) Load() (State, error) {
 	return s, nil
 }
 
-// Commit implements Store. Records of less than 16 MiB in total are stored atomically. After a file system error
-// every further call returns that error until the folder is opened again. Invalid records are rejected without a
-// change.
+// Commit implements Store. Records of less than 16 MiB in total are stored atomically. After a file system error every
+// further call returns that error until the directory is opened again. Invalid records are rejected without a change.
 func (f *File) Commit(records []Record) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 )
 
-// ErrFileInUse is returned when another File, in this or another process, has the folder open.
+// ErrFileInUse is returned when another File, in this or another process, has the directory open.
 var ErrFileInUse = errors.New("in use by another program")
 
 var errFileClosed = errors.New("the session file is closed")
@@ -25,7 +25,7 @@ func (e *FileDamageError) Error() string {
 	return fmt.Sprintf("%s is damaged at byte %d: %s", e.File, e.Offset, e.Reason)
 }
 
-// Hint suggests what to do.
+// Hint suggests a fix.
 func (e *FileDamageError) Hint() string {
 	return "restore the folder from a backup, or use another folder and lose the messages that were not acknowledged"
 }
@@ -40,7 +40,7 @@ func (e *FileFormatError) Error() string {
 	return fmt.Sprintf("%s has format version %d, but this program supports only version %d", e.File, e.Version, logVersion)
 }
 
-// Hint suggests what to do.
+// Hint suggests a fix.
 func (e *FileFormatError) Hint() string {
 	return "the file was written by another version of the program: run that version, or use another folder"
 }

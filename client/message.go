@@ -13,15 +13,15 @@ import (
 //	QoS     packet.QoS
 //	Retain  bool
 //
-// [packet.Message] describes these, and the properties of MQTT 5: PayloadFormat, Expiry, HasExpiry, ContentType,
+// [packet.Message] describes these and the MQTT 5 properties: PayloadFormat, Expiry, HasExpiry, ContentType,
 // ResponseTopic, Correlation and User.
 type Message = packet.Message
 
 // Received is a message received for a subscription. Handlers may keep it unless Options.Lend is set.
 type Received struct {
 	Message
-	// Dup reports that the server sent the message again, so a handler may have seen it before. A Client never
-	// delivers a QoS 2 message twice. After a restart of the program, an unacknowledged message can arrive again.
+	// Dup reports that the server sent the message again, so a handler may have seen it before. A Client never delivers
+	// a QoS 2 message twice. After a program restart, an unacknowledged message can arrive again.
 	Dup bool
 	// PacketID is the packet identifier, or 0 at QoS 0.
 	PacketID uint16
@@ -59,7 +59,7 @@ type Subscription struct {
 	NoLocal bool
 	// RetainAsPublished preserves the RETAIN flag set by the publisher. MQTT 5.0 only.
 	RetainAsPublished bool
-	// RetainHandling says when the server sends retained messages: 0 always, 1 only for a new subscription, 2
+	// RetainHandling controls when the server sends retained messages: 0 always, 1 only for a new subscription, 2
 	// never. MQTT 5.0 only.
 	RetainHandling byte
 	// ID is the Subscription Identifier, 1 to 268,435,455, or 0 to let the client choose one. All subscriptions of
@@ -67,12 +67,12 @@ type Subscription struct {
 	ID uint32
 }
 
-// Filter returns a Subscription without further options.
+// Filter returns a Subscription with no other options.
 func Filter(filter string, qos packet.QoS) Subscription {
 	return Subscription{Filter: filter, QoS: qos}
 }
 
-// Handler processes received messages, one at a time and in the order of arrival. The message is acknowledged when
-// the handler returns, unless Options.ManualAck is set. A handler may block, and may call the client and wait for the
-// server, as Publish and Request do. Options.Inbox limits the messages that wait meanwhile.
+// Handler processes received messages, one at a time and in order of arrival. The message is acknowledged when the
+// handler returns, unless Options.ManualAck is set. A handler may block, and may call the client and wait for the
+// server, as Publish and Request do. Options.Inbox limits the messages queued in the meantime.
 type Handler func(*Received)

@@ -16,7 +16,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Options configures a Client. Only the server is required, either in Servers or as argument of Dial.
+// Options configures a Client. Only the server is required, either in Servers or as an argument to Dial.
 type Options struct {
 	// Servers are the URLs of the servers, tried in this order. The schemes are tcp (or mqtt), tls (or ssl, mqtts,
 	// tcps, mqtt+ssl), ws, wss and unix; the default ports are 1883, 8883, 80 and 443. A user name and password in a
@@ -26,14 +26,14 @@ type Options struct {
 	// Version is the MQTT version: packet.V31, V311 or V5. By default the client uses 5.0 and falls back to 3.1.1
 	// if the server does not support it.
 	Version packet.Version
-	// ClientID is the client identifier. If it is empty, the server (5.0) or the client (3.1.1) generates one. It
-	// is required with a Store.
+	// ClientID is the client ID. If it is empty, the server (5.0) or the client (3.1.1) generates one. It is required
+	// with a Store.
 	ClientID string
 	// CleanStart discards an existing session on the first connection. Reconnecting always resumes the session.
 	CleanStart bool
-	// SessionExpiry is how long the server keeps the session after the connection ends, in whole seconds up to
-	// 0xFFFFFFFE. A negative value means forever. With 0 the session ends with the connection; unacknowledged
-	// messages are then published again as new ones.
+	// SessionExpiry is how long the server keeps the session after the connection closes, in whole seconds up to
+	// 0xFFFFFFFE. A negative value means forever. With 0 the session ends with the connection; unacknowledged messages
+	// are then republished as new messages.
 	SessionExpiry time.Duration
 	// KeepAlive is the keep-alive interval in whole seconds. 0 means 60 s, a negative value disables it.
 	KeepAlive time.Duration
@@ -44,7 +44,7 @@ type Options struct {
 	Credentials func(ctx context.Context) (username string, password []byte, err error)
 	// Auth, if set, performs enhanced authentication. MQTT 5.0 only.
 	Auth Authenticator
-	// Will is the will message, which the server publishes if the connection ends without DISCONNECT.
+	// Will is the will message, which the server publishes if the connection closes without DISCONNECT.
 	Will *packet.Will
 	// User contains the user properties of the CONNECT packet. MQTT 5.0 only.
 	User []packet.UserProperty
@@ -67,15 +67,15 @@ type Options struct {
 	// larger messages. With earlier versions the client acknowledges and skips them, logs that, and counts them in
 	// Stats.Dropped.
 	MaxPacket uint32
-	// TopicAliasMaximum is the number of topic aliases that the server may use. 0 means 16, a negative value none.
-	// MQTT 5.0 only.
+	// TopicAliasMaximum is the number of topic aliases that the server may use. 0 means 16, and a negative value
+	// disables them. MQTT 5.0 only.
 	TopicAliasMaximum int
-	// SendAliases is the number of topic aliases that this client uses, if the server allows them. 0 means 16, a
-	// negative value none. MQTT 5.0 only.
+	// SendAliases is the number of topic aliases that this client uses, if the server allows them. 0 means 16, and a
+	// negative value disables them. MQTT 5.0 only.
 	SendAliases int
 
-	// TLS configures tls:// and wss:// connections. If it is nil, the client trusts the system's authorities.
-	// LoadTLS creates a configuration from files. Only the URL turns TLS on: New warns of a tcp:// or ws:// server.
+	// TLS configures tls:// and wss:// connections. If it is nil, the client trusts the system CAs. LoadTLS creates a
+	// configuration from files. Only the URL enables TLS: New warns about a tcp:// or ws:// server.
 	TLS *tls.Config
 	// Dial, if set, replaces net.Dialer for creating network connections.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
@@ -85,13 +85,13 @@ type Options struct {
 	Network string
 	// ConnectTimeout limits each connection attempt, from name resolution to CONNACK. 0 means 10 s.
 	ConnectTimeout time.Duration
-	// AckTimeout limits waiting for PINGRESP and for the shutdown to complete. 0 means 10 s. The client waits longer
-	// while its own upload is still on its way.
+	// AckTimeout limits the wait for PINGRESP and for the shutdown to complete. 0 means 10 s. The client waits longer
+	// while its own upload is still in progress.
 	AckTimeout time.Duration
 
-	// NoReconnect closes the client when its connection ends.
+	// NoReconnect closes the client instead of reconnecting.
 	NoReconnect bool
-	// RetryConnect makes Connect retry until its context ends. By default it fails after trying each server once.
+	// RetryConnect makes Connect retry until its context is done. By default it fails after trying each server once.
 	RetryConnect bool
 	// MinBackoff and MaxBackoff limit the delay between connection attempts. The delay doubles after each failure
 	// and is then shortened at random by up to half. 0 means 250 ms and 30 s.
@@ -100,15 +100,15 @@ type Options struct {
 	// from another goroutine.
 	OnState func(StateEvent)
 
-	// QueueMessages and QueueBytes limit the QoS 1 and 2 messages that wait to be sent. QueueBytes counts topics
-	// and payloads. 0 means 10,000 messages and 64 MiB.
+	// QueueMessages and QueueBytes limit the QoS 1 and 2 messages waiting to be sent. QueueBytes counts topics and
+	// payloads. 0 means 10,000 messages and 64 MiB.
 	QueueMessages, QueueBytes int
 	// QueueFull selects what happens when the queue is full. The default is Wait.
 	QueueFull QueueFull
 	// QueueQoS0 also queues QoS 0 messages while there is no connection. By default publishing them fails with
 	// ErrNotConnected.
 	QueueQoS0 bool
-	// Store keeps the session across restarts of the program. If it is nil, the session is kept in memory.
+	// Store keeps the session across program restarts. If it is nil, the session is kept in memory.
 	Store Store
 
 	// Inbox is the number of messages that may wait for handlers before the client stops reading. 0 means 256.
@@ -132,23 +132,23 @@ type Options struct {
 	// session before Subscribe is called.
 	//
 	// If OnMessage is nil and the session was created by an earlier client, such QoS 1 and 2 messages stay
-	// unacknowledged until Subscribe provides a handler. They take up room in the server's window, so call Unsubscribe
+	// unacknowledged until Subscribe provides a handler. They take up space in the server's window, so call Unsubscribe
 	// for filters that the program no longer needs, which discards their messages. Other messages without a handler are
-	// discarded at once.
+	// discarded immediately.
 	OnMessage Handler
 
 	// Encryption, if set, encrypts the payloads of published messages and of the will, and decrypts received ones.
-	// Package encryption provides it. It passes on only the first copy of a message, so subscriptions should not
+	// Package encryption provides it. It delivers only the first copy of a message, so subscriptions should not
 	// overlap.
 	Encryption Encryption
 	// OnUndecryptable receives messages that Encryption cannot decrypt, with the reason. No other handler gets them.
-	// They are acknowledged, and counted in Stats.Undecryptable.
+	// They are acknowledged and counted in Stats.Undecryptable.
 	OnUndecryptable func(*Received, error)
 
 	// Trace observes packets and connection phases.
 	Trace Trace
 	// Log receives the client's log messages. If it is nil, the client logs to slog.Default, and only problems that the
-	// program could not notice otherwise, such as a subscription that cannot be renewed, or dropped messages. A failure
+	// program could not otherwise detect, such as a subscription that cannot be renewed, or dropped messages. A failure
 	// that repeats, such as a refused reconnect, is then logged once.
 	Log *slog.Logger
 }
@@ -158,17 +158,17 @@ type QueueFull uint8
 
 // The values of Options.QueueFull.
 const (
-	Wait       QueueFull = iota // wait until there is room or the context ends
+	Wait       QueueFull = iota // wait until there is space or the context is done
 	Refuse                      // return ErrQueueFull
-	DropOldest                  // drop the oldest queued message, which ends with ErrDropped
+	DropOldest                  // drop the oldest queued message, which fails with ErrDropped
 )
 
 // Authenticator performs enhanced authentication, [MQTT-4.12]. Its methods are never called concurrently.
 type Authenticator interface {
 	// Method returns the name of the authentication method, such as SCRAM-SHA-256.
 	Method() string
-	// Start begins an exchange, for a new connection or for Reauthenticate. data is sent in the CONNECT or AUTH
-	// packet; nil means none.
+	// Start starts an exchange, for a new connection or for Reauthenticate. data is sent in the CONNECT or AUTH packet;
+	// nil means no data.
 	Start(ctx context.Context) (data []byte, err error)
 	// Continue returns the answer to data sent by the server.
 	Continue(ctx context.Context, data []byte) (answer []byte, err error)
@@ -185,7 +185,7 @@ const (
 	Connecting                  // a connection attempt is in progress
 	Connected                   // the server has accepted the connection
 	Waiting                     // waiting before the next attempt
-	Closed                      // the client has ended and cannot be used again
+	Closed                      // the client has stopped and cannot be reused
 )
 
 // StateEvent describes a change of state.

@@ -27,7 +27,7 @@ type queuedQoS0 struct {
 }
 
 // Publish sends a message and waits until it is written to the connection (QoS 0) or acknowledged (QoS 1 and 2).
-// Without a connection, QoS 1 and 2 messages are queued until the client reconnects. If ctx ends first, the message
+// Without a connection, QoS 1 and 2 messages are queued until the client reconnects. If ctx is done first, the message
 // is still sent. If the server refuses the message, the error is a *ReasonError; see also ErrUndeliverable.
 func (c *Client) Publish(ctx context.Context, m *Message) (Receipt, error) {
 	got := make(chan completion, 1)

@@ -304,7 +304,7 @@ func (conn *connection) resolve(p *packet.Publish, limit int) error {
 //
 // Acknowledgements are sent in the order in which the messages arrived [MQTT-4.6.0-2], so an unacknowledged message
 // delays all later acknowledgements. Ack does nothing at QoS 0, when called again, and for a QoS 1 message whose
-// connection has ended.
+// connection has closed.
 func (m *Received) Ack() {
 	if m.QoS == 0 || m.c == nil {
 		return

@@ -39,16 +39,16 @@ type conversation struct {
 
 // Request publishes m and waits for the response. It sets the Response Topic and Correlation Data. Before MQTT 5.0,
 // which introduced them, the response is expected on ResponseTopicV3(m.Topic), and requests to the same topic are sent
-// one at a time. Such a response does not name its request: a late response, or a response to another client, is taken
-// for the answer. Put an identifier into the payloads to detect that.
+// one at a time. Such a response does not identify its request: a late response, or a response to another client, is
+// mistaken for the answer. Put an identifier in the payloads to detect that.
 //
 // The response to an encrypted request is encrypted, too. If the client's usual response topic has no key, Request uses
 // a subtopic of ResponseTopicV3(m.Topic). If that topic has no key either, Request fails and sends nothing.
 //
-// The response bypasses the messages that wait for handlers, so a handler may call Request. The response has at most
-// QoS 1, or QoS 0 if a handler is running when Request begins.
+// The response bypasses the messages waiting for handlers, so a handler may call Request. The response has at most QoS
+// 1, or QoS 0 if a handler is running when Request starts.
 //
-// If another subscription with QoS 1 or 2 matches the response topic, the response needs room in the server's window,
+// If another subscription with QoS 1 or 2 matches the response topic, the response needs space in the server's window,
 // which the messages waiting for a blocked handler may have filled. Request then returns ErrInboxFull: after a second
 // if the waiting messages reach Options.ReceiveMaximum, and otherwise after Options.AckTimeout.
 func (c *Client) Request(ctx context.Context, m *Message) (*Received, error) {

@@ -5,17 +5,15 @@ import (
 	"slices"
 )
 
-// Store keeps a session across restarts of the program: published QoS 1 and 2 messages until they are acknowledged,
-// and the packet identifiers of received QoS 2 messages until they are released. OpenFile returns a Store in a
-// folder.
+// Store keeps a session across program restarts: published QoS 1 and 2 messages until they are acknowledged, and the
+// packet identifiers of received QoS 2 messages until they are released. OpenFile returns a Store in a directory.
 //
 // A client does not call it concurrently.
 type Store interface {
 	// Load returns the stored session. It is called once, before Commit. The caller may change the result.
 	Load() (State, error)
-	// Commit stores the records in order and returns when they are durable. The client sends packets that depend on
-	// the records only after that. Commit must not keep the slice or the data in it. After an error the client
-	// ends.
+	// Commit stores the records in order and returns when they are durable. The client sends packets that depend on the
+	// records only after that. Commit must not keep the slice or the data in it. After an error the client closes.
 	Commit([]Record) error
 	// Close releases the Store's resources. The client does not call it.
 	Close() error
@@ -23,11 +21,11 @@ type Store interface {
 
 // State is a stored session.
 type State struct {
-	// ClientID is the client identifier of the session, or empty if it has none yet.
+	// ClientID is the client ID of the session, or empty if it has none yet.
 	ClientID string
 	// Next is greater than the Seq of every message stored so far.
 	Next uint64
-	// Out contains the published messages without acknowledgement, sorted by Seq.
+	// Out contains the unacknowledged published messages, sorted by Seq.
 	Out []Kept
 	// In contains the packet identifiers of received QoS 2 messages that were not released, sorted.
 	In []uint16
@@ -63,12 +61,12 @@ const (
 	RecordReceived
 	// RecordForgotten removes ID after its PUBREL.
 	RecordForgotten
-	// RecordSession starts a new session with the client identifier ClientID. Messages lose their packet
-	// identifiers, and received identifiers are removed.
+	// RecordSession starts a new session with the client ID ClientID. Messages lose their packet identifiers, and
+	// received identifiers are removed.
 	RecordSession
 )
 
-// Record is a change of a State.
+// Record is a change to a State.
 type Record struct {
 	Kind     RecordKind
 	ID       uint16

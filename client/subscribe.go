@@ -87,7 +87,7 @@ func (c *Client) subscribeGroup(ctx context.Context, g *group, subs ...Subscript
 	return c.askInParts(ctx, x)
 }
 
-// Unsubscribe ends subscriptions and waits for the UNSUBACK. Handlers may still receive messages that arrived
+// Unsubscribe removes subscriptions and waits for the UNSUBACK. Handlers may still receive messages that arrived
 // earlier. Matching messages that have no handler are discarded.
 func (c *Client) Unsubscribe(ctx context.Context, filters ...string) error {
 	if len(filters) == 0 {

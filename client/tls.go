@@ -6,11 +6,10 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/dial"
 )
 
-// TLSFiles describes a TLS configuration with its files. The zero value trusts the system's authorities and has no
-// client certificate.
+// TLSFiles describes a TLS configuration by its files. The zero value trusts the system CAs and has no client
+// certificate.
 type TLSFiles struct {
-	// CAs are files with the certificates of trusted authorities (PEM or DER), or folders of such files. They replace
-	// the system's authorities.
+	// CAs are files of trusted CA certificates (PEM or DER), or directories of such files. They replace the system CAs.
 	CAs []string
 	// Cert is a PEM file with the client's certificate and any intermediate certificates. Key is the PEM file with the
 	// private key; if it is empty, Cert contains the key too. Password decrypts an encrypted key.
@@ -25,10 +24,10 @@ type TLSFiles struct {
 	// Insecure disables verification of the server's certificate. Anyone on the network path can then read and change
 	// the traffic.
 	Insecure bool
-	// AnyName accepts a certificate from a trusted authority even if it was issued for another name.
+	// AnyName accepts a certificate from a trusted CA even if it was issued for a different name.
 	AnyName bool
 	// Ciphers selects the cipher suites for TLS 1.2 and older, in the syntax of `openssl ciphers`. The default is a
-	// list of secure ones.
+	// list of secure suites.
 	Ciphers string
 	// MinVersion and MaxVersion are "1.2" or "1.3", or "1.0" or "1.1" for old servers. The defaults are 1.2 and the
 	// newest version.

@@ -32,7 +32,7 @@ type PacketEvent struct {
 // Phase is a phase of establishing a connection.
 type Phase uint8
 
-// The phases in their order.
+// The phases, in order.
 const (
 	PhaseDNS       = Phase(dial.DNS)
 	PhaseTCP       = Phase(dial.TCP)

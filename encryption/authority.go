@@ -14,7 +14,7 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// Authority creates keys and grants them to devices. Its file has all keys, so it must stay secret.
+// Authority creates keys and grants them to devices. Its file contains all keys and must be kept secret.
 type Authority struct {
 	file  string
 	state authorityFile
@@ -28,24 +28,24 @@ type authorityFile struct {
 	Devices []Grantee `json:"devices"`
 }
 
-// Grantee is a device that an Authority knows.
+// Grantee is a device known to an Authority.
 type Grantee struct {
 	Name      string   `json:"name"`
 	KEM       uint16   `json:"kem"`
 	PublicKey []byte   `json:"public_key"`
-	Sender    uint32   `json:"sender"` // number of the device in its messages
+	Sender    uint32   `json:"sender"` // the device's number in its messages
 	Topics    []string `json:"topics"` // filters of its keys
 }
 
-// Errors of an Authority.
+// Errors returned by an Authority.
 var (
-	// ErrNoDevice means that the authority does not know a device.
+	// ErrNoDevice means that the device is unknown to the Authority.
 	ErrNoDevice = errors.New("there is no such device")
 	// ErrNoTopics means that no key has this filter.
 	ErrNoTopics = errors.New("there is no key for these topics")
 )
 
-// NewAuthority creates the file of an authority.
+// NewAuthority creates an Authority and its file.
 func NewAuthority(file string) (*Authority, error) {
 	_, signer, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
@@ -55,7 +55,7 @@ func NewAuthority(file string) (*Authority, error) {
 	return a, create(file, &a.state)
 }
 
-// OpenAuthority opens the file of an authority.
+// OpenAuthority opens an existing Authority file.
 func OpenAuthority(file string) (*Authority, error) {
 	a := &Authority{file: file}
 	if err := read(file, &a.state); err != nil {
@@ -79,7 +79,7 @@ func (a *Authority) Keys() []Key { return withoutSecrets(a.state.Keys) }
 func (a *Authority) Devices() []Grantee { return slices.Clone(a.state.Devices) }
 
 // NewKey creates the first key for the topics that match a filter. It fails if another key would apply to some of the
-// same topics, and neither filter is more specific than the other. The algorithm 0 means AES128GCM.
+// same topics, and neither filter is more specific than the other. Algorithm 0 means AES128GCM.
 func (a *Authority) NewKey(filter string, algorithm Algorithm) error {
 	if algorithm == 0 {
 		algorithm = AES128GCM
@@ -137,8 +137,8 @@ const (
 	grace = 5 * time.Minute
 )
 
-// Rotate replaces the key of a filter. Devices start sealing with the new key after a minute. The parameter overlap
-// says how long they keep accepting the old key, which a device that was offline may still use.
+// Rotate replaces the key of a filter. Devices start sealing with the new key after a minute. overlap is how long they
+// keep accepting the old key, which a device that was offline may still use.
 func (a *Authority) Rotate(filter string, overlap time.Duration) error {
 	return edit(a.file, &a.state, func(f *authorityFile) error { return f.rotate(filter, lead, max(overlap, 2*lead)) })
 }
@@ -175,8 +175,8 @@ func (f *authorityFile) rotate(filter string, begin, end time.Duration) error {
 	return nil
 }
 
-// Grant gives a device the keys of a filter. publicKey is Device.PublicKey; it may be empty if the authority knows the
-// device.
+// Grant gives a device the keys of a filter. publicKey is Device.PublicKey; it may be empty if the Authority already
+// knows the device.
 func (a *Authority) Grant(device, publicKey, filter string) error {
 	if err := checkName(device); err != nil {
 		return err
@@ -232,8 +232,8 @@ func (f *authorityFile) find(device string) *Grantee {
 	return nil
 }
 
-// Revoke withdraws a device's keys for filter, or all its keys if filter is empty. The keys are replaced at once, so
-// the device cannot read messages from any sender that has received the new keys. Five minutes later, devices refuse
+// Revoke withdraws a device's keys for filter, or all its keys if filter is empty. The keys are replaced immediately,
+// so the device cannot read messages from any sender that has received the new keys. Five minutes later, devices refuse
 // all messages sealed with the old keys, including retained messages.
 func (a *Authority) Revoke(device, filter string) error {
 	return edit(a.file, &a.state, func(f *authorityFile) error {

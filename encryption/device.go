@@ -61,7 +61,7 @@ const (
 	X25519 KeyKind = true
 )
 
-// NewDevice creates the file of a device. authority is the public key of the Authority whose keys it will accept.
+// NewDevice creates a Device and its file. authority is the public key of the Authority whose keys it will accept.
 func NewDevice(file, name string, authority []byte, kind KeyKind) (*Device, error) {
 	if err := checkName(name); err != nil {
 		return nil, err
@@ -105,7 +105,7 @@ func checkName(name string) error {
 	return nil
 }
 
-// OpenDevice opens the file of a device.
+// OpenDevice opens an existing Device file.
 func OpenDevice(file string) (*Device, error) {
 	var d deviceFile
 	if err := read(file, &d); err != nil {
@@ -140,7 +140,7 @@ func (d *Device) PublicKey() string {
 	return base64.RawURLEncoding.EncodeToString(d.private.PublicKey().Bytes())
 }
 
-// Topics returns the filters for which the device has a key now.
+// Topics returns the filters for which the device currently has a key.
 func (d *Device) Topics() (all []string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -161,9 +161,8 @@ func (d *Device) Encrypts(topic string) bool {
 }
 
 // SetBridge tells the device how a bridge between two brokers rewrites topics, so that payloads can be sealed and
-// opened under their original topic. The parameter original is the text that the bridge removes from the start of a
-// topic, and may be empty. The parameter prefix is the text that the bridge puts in its place. Call SetBridge before
-// using the Device.
+// opened under their original topic. original is the string that the bridge removes from the start of a topic, and may
+// be empty. prefix is the string that the bridge puts in its place. Call SetBridge before using the Device.
 func (d *Device) SetBridge(prefix, original string) {
 	d.bridge.prefix = prefix
 	d.bridge.original = original
@@ -339,7 +338,7 @@ func (d *Device) sealer(h header, key *Key) (*sealer, error) {
 	return s, nil
 }
 
-// Update takes the keys from a key message. An outdated message is ignored.
+// Update applies the keys from a key message. An outdated message is ignored.
 func (d *Device) Update(message []byte) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -1,5 +1,5 @@
-// Package encryption keeps payloads private from end to end: only clients that have a topic's key can read them, and
-// not the broker.
+// Package encryption encrypts payloads end to end: only clients that have a topic's key can read them, and the broker
+// cannot.
 //
 // An Authority creates a key for each topic filter and grants it to devices. A Device seals outgoing payloads and opens
 // incoming payloads. Set it as client.Options.Encryption, and call Follow to receive new keys:
@@ -10,9 +10,9 @@
 //	...
 //	err = d.Follow(ctx, c)
 //
-// Topics, lengths and times stay visible. Devices that share a key can write in each other's name.
+// Topics, lengths and timing remain visible. Devices that share a key can impersonate each other.
 //
 // docs/reference/encryption.md describes the formats byte by byte. To read the source, start with message.go, which
-// seals and opens one payload. device.go selects the key, nonce.go numbers the messages, replay.go recognizes repeated
-// ones, and grant.go is the message that brings a device its keys.
+// seals and opens one payload. device.go selects the key, nonce.go numbers the messages, replay.go detects replays, and
+// grant.go is the message that delivers keys to a device.
 package encryption

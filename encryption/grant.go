@@ -27,11 +27,11 @@ const (
 // TopicOf returns the topic of a device's key message.
 func TopicOf(device string) string { return "myelin/keys/" + device }
 
-// Errors of key messages.
+// Errors for key messages.
 var (
-	// ErrSigner means that a key message was not signed by the authority of this device.
+	// ErrSigner means that a key message was not signed by this device's Authority.
 	ErrSigner = errors.New("the key message is not signed by the authority of this device")
-	// ErrOldGrant means that a device knows a newer key message.
+	// ErrOldGrant means that the device already has a newer key message.
 	ErrOldGrant = errors.New("the key message is older than the last one")
 )
 

@@ -19,7 +19,7 @@ type Key struct {
 	// Sender is the device's number, from which the device derives the sender field of its messages. It is 0 in an
 	// Authority.
 	Sender uint32 `json:"sender,omitempty"`
-	// From is when devices begin to seal with this key. Until is when they stop accepting new messages sealed with it,
+	// From is when devices start sealing with this key. Until is when they stop accepting new messages sealed with it,
 	// or zero if the key has not been replaced. Retained messages and wills can still be opened after Until, unless a
 	// device that had the key is revoked.
 	From  time.Time `json:"from"`

@@ -37,7 +37,7 @@ func (a Algorithm) keyBytes() int {
 	return 32
 }
 
-// Errors of messages that cannot be opened. None of them yields a payload.
+// Errors for messages that cannot be opened. No payload is returned with any of them.
 var (
 	// ErrNotEncrypted means that a payload is not encrypted, although its topic has a key.
 	ErrNotEncrypted = errors.New("the payload is not encrypted, but its topic has a key")
@@ -47,14 +47,14 @@ var (
 	ErrChanged = errors.New("the payload was changed")
 	// ErrTopic means that the payload was encrypted for another topic.
 	ErrTopic = errors.New("the payload was published to another topic")
-	// ErrReplay means that the message was received before, or is older than one that replaced it.
+	// ErrReplay means that the message was received before or is older than one that replaced it.
 	ErrReplay = errors.New("the payload was received before")
 )
 
 const (
 	nonceBytes = 12
 	tagBytes   = 16
-	// Overhead is the most that encryption adds to a payload of up to 65,519 bytes.
+	// Overhead is the maximum number of bytes that encryption adds to a payload of up to 65,519 bytes.
 	Overhead = 40
 	// willSender is added to a device's sender number when it seals a will. A will is published long after it is
 	// sealed, and would look outdated if it had the same sender as the device's later messages.

@@ -1,6 +1,6 @@
 package packet
 
-// Connack is the answer to a CONNECT. In MQTT 5.0, properties that are nil or empty are not sent. Older versions send
+// Connack is the response to a CONNECT. In MQTT 5.0, properties that are nil or empty are not sent. Older versions send
 // only Code, converted to a return code; 3.1.1 also sends SessionPresent.
 type Connack struct {
 	SessionPresent bool

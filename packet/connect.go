@@ -5,12 +5,12 @@ import "cmp"
 // Connect is a CONNECT packet.
 type Connect struct {
 	// Version is the protocol version of the client. Parse sets it as early as possible, even if it returns an error
-	// later, so that the server can answer with a CONNACK in the right format. It is 0 if the bytes are not MQTT at
+	// later, so that the server can respond with a CONNACK in the right format. It is 0 if the bytes are not MQTT at
 	// all.
 	Version    Version
 	CleanStart bool
 	Bridge     bool   // the client is a bridge to another broker, which 3.1 and 3.1.1 encode in the protocol level
-	KeepAlive  uint16 // seconds; 0 turns it off
+	KeepAlive  uint16 // seconds; 0 disables it
 	ClientID   string // may be empty; the meaning depends on the version
 	Will       *Will  // nil if there is none
 
@@ -45,7 +45,7 @@ type Connect struct {
 	User          []UserProperty
 }
 
-// Will is the message that the server publishes when the connection ends without a DISCONNECT.
+// Will is the message that the server publishes when the connection closes without a DISCONNECT.
 type Will struct {
 	Message
 	// Delay is how many seconds the server waits for the client to reconnect before it publishes the will. 5.0 only.

@@ -134,11 +134,11 @@ type PublishOpts struct {
 	SubIDs []uint32
 	// Alias is the topic alias, or 0 for none. 5.0 only.
 	Alias uint16
-	// OmitTopic leaves out the topic because the receiver knows the alias. It is ignored without an alias.
+	// OmitTopic omits the topic because the receiver knows the alias. It is ignored without an alias.
 	OmitTopic bool
 	// Expiry is the remaining Message Expiry Interval in seconds. It is ignored if the message has none.
 	Expiry uint32
-	// NoPayload leaves out the payload, which the caller sends separately. The encoded lengths still include it.
+	// NoPayload omits the payload, which the caller sends separately. The encoded lengths still include it.
 	NoPayload bool
 }
 
@@ -149,7 +149,7 @@ func AppendPublish(dst []byte, p *Publish, v Version, o PublishOpts) []byte {
 	return appendPublish(dst, p, v, &o, false)
 }
 
-// SizePublish returns the size of the packet that AppendPublish makes. It includes the payload even if NoPayload is
+// SizePublish returns the size of the packet that AppendPublish produces. It includes the payload even if NoPayload is
 // set.
 func SizePublish(p *Publish, v Version, o PublishOpts) int { return sizePublish(p, v, &o, false) }
 

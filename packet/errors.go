@@ -2,14 +2,14 @@ package packet
 
 import "strings"
 
-// Error says why a packet was rejected. It holds a text for the log, and the reason code to send to the peer if the
-// MQTT version supports reason codes. Errors are compared by value. Use errors.As to get the code.
+// Error describes why a packet was rejected. It holds a message for the log, and the reason code to send to the peer if
+// the MQTT version supports reason codes. Errors are compared by value. Use errors.As to get the code.
 type Error struct {
 	Code Reason
 	Text string
 }
 
-// Error returns the text followed by the reason code.
+// Error returns the message followed by the reason code.
 func (e *Error) Error() string { return e.Text + ": " + e.Code.lower() }
 
 // inProperty adds the name of the property to err.

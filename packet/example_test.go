@@ -47,7 +47,7 @@ func ExampleParse() {
 	// PUBACK m5 No matching subscribers (0x10)
 }
 
-// An error carries the reason code to answer with.
+// An error carries the reason code to respond with.
 func ExampleError() {
 	_, _, err := packet.Parse([]byte("\x30\x05\x00\x03a/#"), 0, packet.V311)
 	var e *packet.Error

@@ -103,7 +103,7 @@ func AppendMessage(dst []byte, m *Message, v Version, o PublishOpts) []byte {
 	return append(w.b, m.Payload...)
 }
 
-// SizeMessage returns the size of the packet that AppendMessage makes, including the payload.
+// SizeMessage returns the size of the packet that AppendMessage produces, including the payload.
 func SizeMessage(m *Message, v Version, o PublishOpts) int {
 	n, _ := o.bodySize(len(m.Topic), m.propsSize(), len(m.Payload), v)
 	return 1 + varintLen(n) + n

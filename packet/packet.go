@@ -74,7 +74,7 @@ func (t Type) first() byte {
 // QoS is the quality of service of a message: 0, 1 or 2.
 type QoS uint8
 
-// The three levels of service.
+// The three QoS levels.
 const (
 	AtMostOnce  QoS = 0
 	AtLeastOnce QoS = 1
@@ -109,7 +109,7 @@ type parser interface {
 // returns a nil Packet, n = 0 and no error. Packets longer than max bytes are rejected; 0 means no limit except the
 // protocol's own. Errors are *Error.
 //
-// A *Publish is a view of b, all other packets are copies.
+// A *Publish is a view of b; all other packets are copies.
 func Parse(b []byte, max int, v Version) (p Packet, n int, err error) {
 	n, hdr, err := Frame(b, max)
 	if n == 0 || err != nil {

@@ -3,7 +3,7 @@ package packet
 // Pingreq is a PINGREQ packet: a client checks that the server is alive.
 type Pingreq struct{}
 
-// Pingresp is the answer to a PINGREQ.
+// Pingresp is the response to a PINGREQ.
 type Pingresp struct{}
 
 // Parse checks b, which must be exactly one packet as found by Frame. Errors are *Error.

@@ -5,7 +5,7 @@ import "fmt"
 // PropID identifies a property. [MQTT-2.2.2]
 type PropID uint8
 
-// The properties of MQTT 5.0.
+// The MQTT 5.0 properties.
 const (
 	PropPayloadFormat       PropID = 0x01
 	PropMessageExpiry       PropID = 0x02

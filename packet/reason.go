@@ -9,7 +9,7 @@ import (
 // converts it.
 type Reason uint8
 
-// The reason codes of MQTT 5.0. Three names share the value 0.
+// The MQTT 5.0 reason codes. Three names share the value 0.
 const (
 	Success                             Reason = 0x00
 	NormalDisconnection                 Reason = 0x00
@@ -124,7 +124,7 @@ func (r Reason) lower() string {
 	return strings.ToLower(s[:1]) + s[1:]
 }
 
-// Failed reports whether the code means an error, which is 0x80 and above.
+// Failed reports whether the code indicates an error (0x80 or above).
 func (r Reason) Failed() bool { return r >= 0x80 }
 
 // Allowed reports whether a packet of type t may carry the code, regardless of which side sends it.

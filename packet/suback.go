@@ -1,6 +1,6 @@
 package packet
 
-// Suback is the answer to a SUBSCRIBE, with one code for each filter, in the same order.
+// Suback is the response to a SUBSCRIBE, with one code for each filter, in the same order.
 type Suback struct {
 	ID           uint16
 	Codes        []Reason

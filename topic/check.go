@@ -23,7 +23,7 @@ var (
 	ErrShareFilter = errors.New("shared subscription has no topic filter")
 )
 
-// CheckName returns the reason why name is not a valid topic name, or nil if it is valid.
+// CheckName returns why name is not a valid topic name, or nil if it is valid.
 func CheckName(name string) error {
 	if err := checkText(name); err != nil {
 		return err

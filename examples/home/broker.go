@@ -16,7 +16,7 @@ import (
 	"time"
 )
 
-// brokerProcess is `myelin serve`, a process of its own, with the monitor and the web page.
+// brokerProcess runs `myelin serve` as a separate process, with the monitor and the web UI.
 type brokerProcess struct {
 	program    string // bin/myelin
 	folder     string
@@ -53,7 +53,7 @@ func startBroker(ctx context.Context, s settings, m monitoring) (b *brokerProces
 	return b, b.start(ctx)
 }
 
-// configure writes the monitor's file.
+// configure writes the monitor's configuration file.
 func (b *brokerProcess) configure(m monitoring) error {
 	t, err := template.New("monitor.yaml").Parse(monitorFile)
 	if err != nil {
@@ -108,7 +108,7 @@ func lastLines(text string, n int) string {
 	return strings.Join(all[max(0, len(all)-n):], "\n")
 }
 
-// kill ends the broker as a power cut does.
+// kill stops the broker abruptly, like a power cut.
 func (b *brokerProcess) kill() {
 	_ = b.cmd.Process.Kill()
 	<-b.ended
@@ -132,7 +132,7 @@ func (b *brokerProcess) stop() {
 	}
 }
 
-// page returns a single-use login link to the broker's web page.
+// page returns a single-use login link to the broker's web UI.
 func (b *brokerProcess) page() (string, error) {
 	out, err := exec.Command(b.program, "ctl", "open", "--json", "--data", b.path("broker")).Output()
 	var link struct{ URL string }
@@ -145,14 +145,14 @@ func (b *brokerProcess) page() (string, error) {
 	return link.URL, nil
 }
 
-// alertCommand returns a command that stores a rule on a value. The garden is always colder than its limit.
+// alertCommand returns a command that stores a value rule. The garden is always colder than its limit.
 func (b *brokerProcess) alertCommand() []string {
 	return []string{
 		b.program, "ctl", "device", "watch", "garden-thermometer", "--value", "temperature", "--below", "6", "--data", b.path("broker"),
 	}
 }
 
-// freeAddress returns the loopback address with this port, or with the next port that no other program uses.
+// freeAddress returns the loopback address with this port, or with the next port that is free.
 func freeAddress(port int) (string, error) {
 	for p := port; p < port+100; p++ {
 		address := fmt.Sprintf("127.0.0.1:%d", p)

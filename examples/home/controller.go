@@ -12,10 +12,10 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// controller has the rules of the home:
+// controller implements the home's automation rules:
 //
 //   - While the front door is open, the heating pauses.
-//   - If the door opens while home/mode is away, there is an alarm.
+//   - If the door opens while home/mode is away, the alarm is raised.
 //   - A request to a room without a heater is refused.
 //   - Each reading of the energy meter counts once.
 type controller struct {
@@ -27,12 +27,12 @@ type controller struct {
 	paused   []string          // rooms
 	away     bool
 	open     bool // the door
-	reading  int  // the last one of the meter
+	reading  int  // the latest meter reading
 	missing  int
 	repeated int
 }
 
-// startController returns a controller that works until it is closed.
+// startController returns a controller that runs until it is closed.
 func startController(ctx context.Context, h *home) (*controller, error) {
 	x := &controller{home: h, heaters: map[string]string{}}
 	keys, err := h.encryption("controller")
@@ -132,7 +132,7 @@ func (x *controller) onReading(m *client.Received) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	switch {
-	case s.Reading <= x.reading && m.Retain: // it was kept for new subscribers
+	case s.Reading <= x.reading && m.Retain: // a retained message
 	case s.Reading <= x.reading:
 		x.repeated++
 	default:

@@ -18,11 +18,11 @@ import (
 type device struct {
 	room, kind string
 	state      func() any         // what it publishes, as JSON
-	command    func(string) error // nil: it takes no commands
-	answer     func() string      // nil: it answers no requests
+	command    func(string) error // nil if it accepts no commands
+	answer     func() string      // nil if it answers no requests
 
 	complete bool // every state is delivered exactly once, even if the device was offline at the time
-	sleeps   bool // it connects only from time to time, to save its battery
+	sleeps   bool // connects only occasionally, to save battery
 
 	private bool // its state is encrypted, so Home Assistant cannot read it
 	home    *home
@@ -42,7 +42,7 @@ func (d *device) name() string   { return d.room + "-" + d.kind }
 func (d *device) topic() string  { return "home/" + d.room + "/" + d.kind }
 func (d *device) online() string { return "devices/" + d.room + "/" + d.kind + "/status" }
 
-// plugIn starts the device. It runs until ctx ends or the plug is pulled.
+// plugIn starts the device. It runs until ctx is done or the plug is pulled.
 func (d *device) plugIn(ctx context.Context) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -71,7 +71,7 @@ func (d *device) pullPlug() {
 	<-d.done
 }
 
-// run connects the device and works until ctx ends or it is time to sleep.
+// run connects the device and runs until ctx is done or it is time to sleep.
 func (d *device) run(ctx context.Context) error {
 	o, err := d.options()
 	if err != nil {
@@ -124,7 +124,7 @@ func (d *device) options() (client.Options, error) {
 		RetryConnect:  true,
 		Will:          &packet.Will{Message: *will},
 		Dial:          d.line.dial,
-		OnMessage:     d.receive, // commands that have waited
+		OnMessage:     d.receive, // queued commands
 		OnState: func(e client.StateEvent) {
 			if e.State == client.Connected {
 				wake(d.greet)
@@ -149,7 +149,7 @@ func (d *device) options() (client.Options, error) {
 	return o, nil
 }
 
-// work publishes the state of the device when it changes, and at regular times.
+// work publishes the device's state on each change and at regular intervals.
 func (d *device) work(ctx context.Context, c *client.Client) error {
 	connected := make(chan error, 1)
 	go func() { connected <- d.connect(ctx, c) }()
@@ -228,12 +228,12 @@ func (d *device) publish(ctx context.Context, c *client.Client, m *client.Messag
 	}
 }
 
-// status returns the message that says whether the device is online.
+// status returns the device's online status message.
 func (d *device) status(text string) *client.Message {
 	return &client.Message{Topic: d.online(), Payload: []byte(text), QoS: 1, Retain: true}
 }
 
-// wake signals the reader of a channel, unless a signal already waits there.
+// wake signals the reader of a channel, unless a signal is already pending.
 func wake(c chan struct{}) {
 	select {
 	case c <- struct{}{}:

@@ -15,7 +15,7 @@ import (
 	"github.com/myelin-mqtt/myelin/client"
 )
 
-// display is the tablet on the wall. It stores nothing: when it starts, retained messages tell it everything at once.
+// display is the tablet on the wall. It stores nothing: when it starts, it gets the full state from retained messages.
 type display struct {
 	c       *client.Client
 	changed chan struct{}
@@ -47,10 +47,10 @@ func openDisplay(ctx context.Context, h *home) (*display, error) {
 	return x, err
 }
 
-// show draws the display again whenever something changes, until ctx ends.
+// show redraws the display whenever something changes, until ctx is done.
 func (x *display) show(ctx context.Context, out io.Writer, before string) error {
 	for {
-		sleep(ctx, 200*time.Millisecond) // several changes come together
+		sleep(ctx, 200*time.Millisecond) // batch several changes
 		if _, err := io.WriteString(out, before+x.String()); err != nil {
 			return err
 		}
@@ -76,14 +76,14 @@ func (x *display) String() string {
 		room, kind, _ := strings.Cut(device, "/")
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", room, kind, describe(kind, x.states[topic]), x.states["devices/"+device+"/status"])
 	}
-	_ = w.Flush() // a Builder takes everything
+	_ = w.Flush() // writing to a Builder cannot fail
 	if alarm := x.states["home/alarm"]; alarm != "" {
 		fmt.Fprintf(&b, "\nALARM: %s\n", alarm)
 	}
 	return b.String()
 }
 
-// describe returns the state of a device as a person would say it.
+// describe returns the state of a device in plain language.
 func describe(kind, state string) string {
 	var s struct { // the fields of all kinds
 		Temperature, Target, Energy float64

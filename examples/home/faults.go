@@ -207,7 +207,7 @@ func (s *story) answers(ctx context.Context, room string) error {
 	return err
 }
 
-// isPrivate checks that a client without keys sees a message, but not its content.
+// isPrivate checks that a client without keys sees a message but not its content.
 func (s *story) isPrivate(ctx context.Context, topic string) error {
 	c, err := client.Dial(ctx, s.home.server, client.Options{})
 	if err != nil {
@@ -258,7 +258,7 @@ func (s *story) introduced(ctx context.Context) error {
 	return nil
 }
 
-// displayed checks that a new display shows some texts.
+// displayed checks that a new display shows the given strings.
 func (s *story) displayed(ctx context.Context, texts ...string) error {
 	x, err := openDisplay(ctx, s.home)
 	if err != nil {

@@ -18,8 +18,8 @@ import (
 // home holds the MQTT clients of the simulated home: the devices and the controller.
 type home struct {
 	server    string        // URL of the broker
-	folder    string        // for keys, and for readings that wait for a connection
-	pace      time.Duration // between two reports of a device; a minute passes in the house
+	folder    string        // for keys and for readings queued while offline
+	pace      time.Duration // interval between device reports; one simulated minute
 	keepAlive time.Duration // a silent device counts as offline after 1.5 times this
 
 	house      *house
@@ -30,7 +30,7 @@ type home struct {
 	out io.Writer
 }
 
-// open starts the controller and the devices, which run until ctx ends. Call close afterwards to wait for them to stop.
+// open starts the controller and the devices, which run until ctx is done. Call close afterwards to wait for them.
 func (h *home) open(ctx context.Context) error {
 	var err error
 	if h.controller, err = startController(ctx, h); err != nil {
@@ -57,7 +57,7 @@ func (h *home) open(ctx context.Context) error {
 func (h *home) close() {
 	for _, d := range h.devices {
 		<-d.done
-		d.line.mend() // ends the calls that wait for the line
+		d.line.mend() // unblocks calls waiting for the network
 	}
 	_ = h.controller.c.Close()
 }
@@ -91,7 +91,7 @@ func (h *home) openDoor(open bool) {
 	wake(h.devices["hall-door"].changed)
 }
 
-// say tells the person at the terminal what happens.
+// say prints a progress message to the terminal.
 func (h *home) say(who, format string, args ...any) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -32,7 +32,7 @@ func (d *device) discovery() *client.Message {
 		"components":         entities,
 	})
 	if err != nil {
-		panic(err) // texts and numbers can always be encoded
+		panic(err) // strings and numbers can always be encoded
 	}
 	return &client.Message{Topic: "homeassistant/device/" + d.name() + "/config", Payload: payload, QoS: 1, Retain: true}
 }

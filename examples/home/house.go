@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// house is what the devices measure and change: rooms that cool down and are heated, a door, and electricity.
+// house is the environment that the devices measure and control: heated rooms that cool down, a door, and electricity.
 type house struct {
 	mu       sync.Mutex
 	rooms    map[string]*room
@@ -37,7 +37,7 @@ func newHouse() *house {
 	}}
 }
 
-// pass lets a minute go by in the house.
+// pass advances the simulation by one minute.
 func (h *house) pass() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -56,7 +56,7 @@ func (h *house) garden() float64 { return outdoors + math.Sin(float64(h.minutes)
 
 func (r *room) heats() bool { return !r.off && r.temperature < r.target }
 
-// charge sets the charge of the battery in the garden.
+// charge sets the battery level of the garden thermometer.
 func (h *house) charge(percent float64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -163,7 +163,7 @@ func (h *house) frontDoor() *device {
 	}
 }
 
-// meterState is what the meter publishes. Readings are numbered, so that a missing one is noticed.
+// meterState is what the meter publishes. Readings are numbered, so gaps can be detected.
 type meterState struct {
 	Reading int     `json:"reading"`
 	Power   int     `json:"power"`  // W

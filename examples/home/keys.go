@@ -26,7 +26,7 @@ func keyHolders() map[string][]string {
 	}
 }
 
-// createKeys writes a key file for each holder, unless that was done before.
+// createKeys writes a key file for each holder, unless this was already done.
 func (h *home) createKeys() error {
 	if _, err := os.Stat(h.keyFile("authority")); err == nil {
 		return nil

@@ -7,14 +7,14 @@ import (
 	"sync"
 )
 
-// line is the network between a device and the broker. While it is cut, packets are lost and neither side is told, as
-// with a weak radio signal or a plug that was pulled.
+// line is the network between a device and the broker. While it is cut, packets are lost and neither side is notified,
+// as with a weak radio signal or a pulled plug.
 type line struct {
 	mu     sync.Mutex
-	mended chan struct{} // closed when the line works again; nil: it works
+	mended chan struct{} // closed when the link is restored; nil while it is up
 }
 
-// cut breaks the line.
+// cut takes the link down.
 func (l *line) cut() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -23,7 +23,7 @@ func (l *line) cut() {
 	}
 }
 
-// mend repairs the line. Any connection that lost packets while the line was cut is then closed.
+// mend restores the link. Any connection that lost packets while the link was down is then closed.
 func (l *line) mend() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -33,14 +33,14 @@ func (l *line) mend() {
 	}
 }
 
-// broken returns a channel that is closed when the line works again, or nil if it works.
+// broken returns a channel that is closed when the link is restored, or nil if it is up.
 func (l *line) broken() <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.mended
 }
 
-// dial connects through the line, for client.Options.Dial.
+// dial connects through the link, for client.Options.Dial.
 func (l *line) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	if l.broken() != nil {
 		return nil, errors.New("no signal")
@@ -55,9 +55,9 @@ func (l *line) dial(ctx context.Context, network, address string) (net.Conn, err
 	return device, nil
 }
 
-// carry forwards bytes in one direction between two connections, and closes both when either ends. If data arrives
-// while the line is cut, carry drops the data and stops forwarding. It closes nothing until the line is repaired, so
-// neither side is told of the cut.
+// carry forwards bytes in one direction between two connections, and closes both when either closes. If data arrives
+// while the link is down, carry drops the data and stops forwarding. It closes nothing until the link is restored, so
+// neither side notices the outage.
 func (l *line) carry(to, from net.Conn) {
 	defer to.Close()
 	defer from.Close()

@@ -11,7 +11,7 @@ import (
 	"github.com/myelin-mqtt/myelin/client"
 )
 
-// live runs the home until ctx ends.
+// live runs the home until ctx is done.
 func live(ctx context.Context, s settings, out io.Writer) error {
 	if err := os.MkdirAll(s.folder, 0o700); err != nil {
 		return err
@@ -63,7 +63,7 @@ func live(ctx context.Context, s settings, out io.Writer) error {
 	return nil
 }
 
-// welcome prints the link to the web page and some commands to try. b is nil if the home uses an external broker.
+// welcome prints the link to the web UI and some commands to try. b is nil if the home uses an external broker.
 func welcome(out io.Writer, b *brokerProcess) error {
 	fmt.Fprint(out, "The home runs. ")
 	if b != nil {
@@ -96,7 +96,7 @@ func welcome(out io.Writer, b *brokerProcess) error {
 	return err
 }
 
-// day simulates everyday events in a loop until ctx ends: the meter loses its signal for a while, and the front door
+// day simulates everyday events in a loop until ctx is done: the meter loses its signal for a while, and the front door
 // opens and closes.
 func (h *home) day(ctx context.Context) {
 	meter := h.devices["cellar-meter"]

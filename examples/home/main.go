@@ -1,9 +1,9 @@
-// Command home is a home full of MQTT devices, with a broker, its monitor and its web page. Everything else in this
-// folder uses only the public packages.
+// Command home simulates a home full of MQTT devices, with a broker, its monitor and its web UI. Everything else in
+// this folder uses only the public packages.
 //
-// Read device.go first: it connects a device and keeps it connected. house.go has what each device does, controller.go
-// the rules of the home, and phone.go and display.go what people use. faults.go breaks everything and checks that it
-// recovers.
+// Read device.go first: it connects a device and keeps it connected. house.go defines each device's behavior,
+// controller.go the automation rules, and phone.go and display.go the user interfaces. faults.go breaks everything and
+// checks that it recovers.
 package main
 
 import (
@@ -41,7 +41,7 @@ func main() {
 	}
 }
 
-// settings are the flags, and the ports of the broker.
+// settings holds the flags and the broker's ports.
 type settings struct {
 	program, folder, server string
 	mqttPort, httpPort      int // the first ones to try

@@ -1,4 +1,4 @@
-# What the monitor of the home tests, and who is notified. A program fills in the addresses and times.
+# Probes and receivers for the home's monitor. The example program fills in the addresses and times.
 location: home
 defaults: {target: "{{.Server}}", interval: {{.Interval}}}
 probes:

@@ -29,7 +29,7 @@ type notices struct {
 	notify func(notice)
 }
 
-// openService starts the web server of the heating service. It ends with ctx.
+// openService starts the heating service's web server, which runs until ctx is done.
 func openService(ctx context.Context, notify func(notice)) (*notices, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -60,7 +60,7 @@ func (x *notices) follow(ctx context.Context, c *client.Client) error {
 			return
 		}
 		over := n.State == "resolved"
-		if !over || firing[n.Probe] { // the end of an alert is retained; skip it if its beginning was not seen
+		if !over || firing[n.Probe] { // a resolved alert is retained; skip it unless it was seen firing
 			x.add("family", n)
 		}
 		firing[n.Probe] = !over
@@ -72,7 +72,7 @@ func (x *notices) add(to string, n notice) {
 	n.To = to
 	x.notify(n)
 	if n.State == "reminder" || n.State == "changed" || n.State == "standing" {
-		n.State = "firing" // the alert goes on
+		n.State = "firing" // the alert is still firing
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()

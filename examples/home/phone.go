@@ -21,7 +21,7 @@ func openPhone(ctx context.Context, h *home) (phone, error) {
 	if err != nil {
 		return phone{}, err
 	}
-	// Answers come on a topic below response/ and the client identifier.
+	// Responses arrive on a topic under response/ and the client ID.
 	id := "phone/" + strconv.Itoa(os.Getpid())
 	c, err := client.Dial(ctx, h.server, client.Options{ClientID: id, Encryption: keys, MaxBackoff: h.keepAlive})
 	return phone{c}, err
@@ -31,18 +31,18 @@ func openPhone(ctx context.Context, h *home) (phone, error) {
 func (p phone) hangUp(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
-	_ = p.c.Disconnect(ctx) // the command has its result already
+	_ = p.c.Disconnect(ctx) // the command already has its result
 	p.c.Close()
 }
 
-// ask returns the temperature of a room, as its heater measures it now.
+// ask returns a room's current temperature, as measured by its heater.
 func (p phone) ask(ctx context.Context, room string, patience time.Duration) (string, error) {
 	if err := checkRoom(room); err != nil {
 		return "", err
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	// A heater that sleeps for longer does not get the request, because the phone no longer waits for the answer.
+	// A heater that sleeps for longer does not get the request, because the phone has stopped waiting for the response.
 	expiry := uint32(max(1, patience/time.Second))
 	answer, err := p.c.Request(ctx, &client.Message{Topic: "home/" + room + "/heater/get", QoS: 1, Expiry: expiry, HasExpiry: true})
 	switch {

@@ -1,5 +1,5 @@
-// Command kafka is a broker that writes the messages below sensors/ to the Kafka topic mqtt, at least once. They wait
-// on disk while Kafka is away. Its arguments are the addresses of Kafka, such as localhost:9092.
+// Command kafka is a broker that writes the messages under sensors/ to the Kafka topic mqtt, at least once. They are
+// queued on disk while Kafka is unavailable. Its arguments are the Kafka addresses, such as localhost:9092.
 package main
 
 import (
@@ -42,7 +42,7 @@ func main() {
 	}
 }
 
-// toKafka forwards messages until ctx ends. The key of a record is the MQTT topic, so each topic keeps its order.
+// toKafka forwards messages until ctx is done. The key of a record is the MQTT topic, so each topic keeps its order.
 func toKafka(ctx context.Context, b *broker.Broker, seeds []string) error {
 	// With the timeout, an outage appears in the broker's log.
 	kafka, err := kgo.NewClient(kgo.SeedBrokers(seeds...), kgo.DefaultProduceTopic("mqtt"),
@@ -51,14 +51,14 @@ func toKafka(ctx context.Context, b *broker.Broker, seeds []string) error {
 		return err
 	}
 	defer kafka.Close()
-	defer context.AfterFunc(ctx, kafka.Close)() // it ends a write that waits for an answer
+	defer context.AfterFunc(ctx, kafka.Close)() // aborts a write that is waiting for a response
 	w := writer{kafka, map[forward.Mark]bool{}}
 	return forward.Run(ctx, b, "kafka", []string{"sensors/#"}, func(all []forward.Message) error { return w.write(ctx, all) })
 }
 
 type writer struct {
 	kafka *kgo.Client
-	taken map[forward.Mark]bool // messages that Kafka has acknowledged, but that come again because their batch has failed
+	taken map[forward.Mark]bool // messages that Kafka acknowledged but that are redelivered because their batch failed
 }
 
 func (w writer) write(ctx context.Context, all []forward.Message) error {

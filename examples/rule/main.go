@@ -1,4 +1,4 @@
-// Command rule is a broker with a rule in Go: readings below sensors/ must be JSON, and get the name of their sender.
+// Command rule is a broker with a rule in Go: readings under sensors/ must be JSON and are tagged with their sender.
 package main
 
 import (
@@ -27,7 +27,7 @@ func main() {
 }
 
 func rule(c *broker.Client, m *broker.Message) packet.Reason {
-	if !strings.HasPrefix(m.Topic, "sensors/") || len(m.Payload) == 0 { // an empty one removes a retained message
+	if !strings.HasPrefix(m.Topic, "sensors/") || len(m.Payload) == 0 { // an empty payload removes a retained message
 		return packet.Success
 	}
 	if !json.Valid(m.Payload) {

@@ -5,7 +5,7 @@ probes:
     kind: silence
     subscribe: home/+/temperature
     silent: 5s
-  - name: doors                      # each says whether it is online
+  - name: doors                      # each reports whether it is online
     kind: online
     subscribe: home/+/online
 notify:

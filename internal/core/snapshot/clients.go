@@ -6,7 +6,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// AssignedPrefix is the prefix of the client identifiers that the broker assigns.
+// AssignedPrefix is the prefix of the client IDs that the broker assigns.
 const AssignedPrefix = "auto-"
 
 // Client is a summary of a session.
@@ -35,5 +35,5 @@ type Visit struct {
 // Waiting is a message in a queue.
 type Waiting struct {
 	*packet.Message
-	At time.Time // when the broker got it
+	At time.Time // when the broker received it
 }

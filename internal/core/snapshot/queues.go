@@ -16,7 +16,7 @@ type SessionQueue struct {
 // QueueOrder is the order of sessions in a QueueReport.
 type QueueOrder uint8
 
-// The orders of sessions, longest queue first.
+// Sort orders for sessions, longest queue first.
 const (
 	ByBytes QueueOrder = iota
 	ByMessages
@@ -25,7 +25,7 @@ const (
 // QueueReport summarizes the queues of all sessions.
 type QueueReport struct {
 	Holders  int // sessions with messages
-	Messages int // a message counts once for each session
+	Messages int // a message counts once per session
 	Bytes    int64
 	Top      []SessionQueue // the sessions with the longest queues
 }

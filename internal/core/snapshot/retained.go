@@ -27,7 +27,7 @@ type RetainedInfo struct {
 	Topic   string
 	QoS     packet.QoS
 	Since   time.Time     // when it was published
-	Expiry  time.Duration // the rest of its expiry interval; 0: it does not expire
+	Expiry  time.Duration // remaining expiry interval; 0 if it does not expire
 	Size    int           // of the payload
 	Message func() *packet.Message
 
@@ -69,7 +69,7 @@ func (r Retained) Each(filter, after string, f func(RetainedInfo) bool) error {
 type RetainedLevel struct {
 	Topic   string        // the topic name up to this level
 	Topics  int           // number of retained messages at or below this topic
-	Message *RetainedInfo // the message of this topic itself; nil: there is none
+	Message *RetainedInfo // the message on this topic itself, or nil
 
 	expired bool // the topic itself has a message that has expired, and will be removed
 }
@@ -82,9 +82,9 @@ func (l *RetainedLevel) Place() string {
 	return l.Topic + "/"
 }
 
-// Levels returns up to limit children of a node in the topic tree, which includes $SYS. The parameter above selects the
-// node: it is a topic prefix that ends with "/", or empty for the top level. To get the next page, set the parameter
-// after to the Place of the last level returned.
+// Levels returns up to limit children of a node in the topic tree, which includes $SYS. The argument above selects the
+// node: it is a topic prefix that ends with "/", or empty for the top level. To get the next page, set after to the
+// Place of the last level returned.
 func (r Retained) Levels(above, after string, limit int) []RetainedLevel {
 	found := r.Store.RetainedLevels(above, after, limit)
 	if strings.HasPrefix(above, sysPrefix) {

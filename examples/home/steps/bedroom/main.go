@@ -23,7 +23,7 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	if err := keys.Follow(ctx, c); err != nil { // also gets new keys later
+	if err := keys.Follow(ctx, c); err != nil { // also receives new keys later
 		log.Fatal(err)
 	}
 	for {

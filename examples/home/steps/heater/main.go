@@ -1,4 +1,4 @@
-// Command heater heats a room. It takes commands, and answers questions.
+// Command heater heats a room. It accepts commands and answers requests.
 package main
 
 import (
@@ -27,7 +27,7 @@ func main() {
 	}
 	c, err := client.Dial(ctx, server, client.Options{
 		ClientID:      room + "-heater",
-		SessionExpiry: time.Hour, // how long commands wait while the heater is away
+		SessionExpiry: time.Hour, // how long commands are queued while the heater is offline
 	})
 	if err != nil {
 		log.Fatal(err)

@@ -1,4 +1,4 @@
-// Command meter counts electricity in the cellar, where the network is bad. No reading is lost.
+// Command meter measures electricity use in the cellar, where the network is unreliable. No reading is lost.
 package main
 
 import (

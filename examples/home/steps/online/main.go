@@ -1,4 +1,4 @@
-// Command online is a door contact that says whether it is online.
+// Command online is a door contact that reports whether it is online.
 package main
 
 import (
@@ -32,7 +32,7 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	for range connected { // also when the connection has returned
+	for range connected { // also after a reconnect
 		online := status("online")
 		if _, err := c.Publish(ctx, &online); err != nil {
 			log.Fatal(err)

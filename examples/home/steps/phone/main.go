@@ -26,7 +26,7 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	// If the heater does not get the question within 3 seconds, it need not answer any more.
+	// The request expires if the heater does not receive it within 3 seconds.
 	question := &client.Message{Topic: "ask/" + room, QoS: 1, Expiry: 3, HasExpiry: true}
 	answer, err := c.Request(ctx, question)
 	var refused *client.ReasonError
