@@ -35,7 +35,7 @@ func (c *conversion) anonymous(l *listener) bool {
 		return said.yes()
 	}
 	if l == c.first && c.perListener && !implicit {
-		c.note(l.at, "anonymous clients are refused, as by Mosquitto 2.1. Version 2.0 accepts them here: "+
+		c.note(l.at, "anonymous clients are refused, as in Mosquitto 2.1. Version 2.0 accepts them here: "+
 			"add `allow_anonymous true` for that")
 	}
 	return implicit
@@ -54,7 +54,7 @@ func (c *conversion) access(l *listener) *obstacle {
 	case s[dynamicPlugin].key != "":
 		return c.dynamicAccess(l, anonymous)
 	case l.namesFromCertificates() && subject.yes() && !l.own.is("use_identity_as_username") && s["acl_file"].key != "":
-		return &obstacle{subject, "its access rules use whole certificate subjects as user names, and Myelin uses a part of them. See " +
+		return &obstacle{subject, "its ACL uses whole certificate subjects as user names, but Myelin uses only part of them. See " +
 			"`username_from` in docs/tasks/tls.md, and adapt the rules"}
 	case l.namesFromCertificates():
 		l.methods = []string{"certificate"}
@@ -65,7 +65,7 @@ func (c *conversion) access(l *listener) *obstacle {
 		}
 		if before, other := c.settings["authentication.password_file"]; other && before.value != file {
 			return &obstacle{users, "Myelin has only one password file, " + before.value + ". " +
-				"Add the users of this file there with `myelin passwd`"}
+				"Add this file's users to it with `myelin passwd`"}
 		}
 		c.set("authentication.password_file", file, users)
 		l.methods = []string{"password_file"}
@@ -111,14 +111,14 @@ func (c *conversion) finishShared() {
 	c.finishAliases("max_topic_alias_broker", "limits.topic_alias_outbound", 0) // version 2.0 sets none
 	for _, l := range c.open {
 		s := l.applied
-		c.noteEach(s, "Go's TLS has no pre-shared keys. Give clients certificates (docs/tasks/tls.md)", "psk_file")
+		c.noteEach(s, "Go's TLS does not support pre-shared keys. Use client certificates (docs/tasks/tls.md)", "psk_file")
 		c.noteEach(s, ownIdentifiers, "auto_id_prefix")
 		z, ok := s["allow_zero_length_clientid"]
 		if !ok {
 			continue
 		}
 		if before, other := c.settings["allow_empty_client_id"]; other && before.value != fmt.Sprint(z.yes()) {
-			c.note(z, "`allow_empty_client_id` applies to all listeners, and is false because one of them had it so")
+			c.note(z, "`allow_empty_client_id` applies to all listeners and is false because one listener disabled it")
 			c.set("allow_empty_client_id", "false", before.from)
 			continue
 		}
@@ -140,7 +140,7 @@ func (c *conversion) finishAliases(option, key string, usual int64) {
 	c.set(key, fmt.Sprint(of(lowest)), lowest.own[option])
 	for _, l := range c.open {
 		if of(l) != of(lowest) {
-			c.noteEach(l.own, "`"+key+"` applies to all listeners, and has the lowest value of them", option)
+			c.noteEach(l.own, "`"+key+"` applies to all listeners and uses the lowest of their values", option)
 		}
 	}
 }
@@ -172,7 +172,7 @@ func certificatesOf(file string) (all []*x509.Certificate) {
 // noteUnreadAuthorities adds a note if a file of authorities exists and cannot be read.
 func (c *conversion) noteUnreadAuthorities(l line, file string) {
 	if _, err := readable.File(file, readable.MaxList); err != nil && exists(file) {
-		c.note(l, "the file cannot be read (%v), so its authorities are not checked, and Myelin may accept certificates "+
+		c.note(l, "the file cannot be read (%v), so its CAs are not checked, and Myelin may accept certificates "+
 			"that Mosquitto refuses. Import again as a user who can read it", readable.Cause(err))
 	}
 }
@@ -184,8 +184,8 @@ func unrooted(file string) string {
 	all := certificatesOf(file)
 	for _, a := range all {
 		if !slices.ContainsFunc(all, func(issuer *x509.Certificate) bool { return a.CheckSignatureFrom(issuer) == nil }) {
-			return fmt.Sprintf("%s lacks an authority that has signed another one in it (%s), so Mosquitto accepts no "+
-				"certificate of that one. Add the missing authority to the file",
+			return fmt.Sprintf("%s lacks the CA that signed another CA in the file (%s), so Mosquitto accepts no "+
+				"certificate from the latter. Add the missing CA to the file",
 				phrase.Printable(file), phrase.Printable(a.Issuer.String()))
 		}
 	}

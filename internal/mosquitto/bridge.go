@@ -60,7 +60,7 @@ func (c *conversion) finishBridges(o Options) (files []File) {
 			c.bridgeRule(b, l)
 		}
 		if at, ok := b.own["bridge_psk"]; ok {
-			c.note(at, "the bridge is left out, because Go's TLS has no pre-shared keys. Use certificates")
+			c.note(at, "the bridge is left out, because Go's TLS does not support pre-shared keys. Use certificates")
 			return true
 		}
 		if len(b.rules) == 0 {
@@ -119,10 +119,10 @@ func (c *conversion) bridgeRule(b *connection, l line) {
 	remote := prefixes[1] + pattern
 	switch {
 	case !slices.Contains([]string{"out", "in", "both"}, direction):
-		c.fault(l, "the direction is out, in or both")
+		c.fault(l, "the direction must be out, in or both")
 		return
 	case qos < 0 || qos > 2:
-		c.fault(l, "the QoS is 0, 1 or 2")
+		c.fault(l, "the QoS must be 0, 1 or 2")
 		return
 	case local == "" || remote == "":
 		c.fault(l, "an empty pattern needs both prefixes")
@@ -136,7 +136,7 @@ func (c *conversion) bridgeRule(b *connection, l line) {
 	}
 	for _, prefix := range prefixes {
 		if prefix != "" && pattern != "" && !strings.HasSuffix(prefix, "/") && !strings.HasPrefix(pattern, "/") {
-			c.note(l, "the prefix %q has no slash at its end, so the filter is %q, as in Mosquitto", prefix, prefix+pattern)
+			c.note(l, "the prefix %q has no trailing slash, so the filter is %q, as in Mosquitto", prefix, prefix+pattern)
 		}
 	}
 	b.rules[direction] = append(b.rules[direction], setting{fmt.Sprintf("{local: %q, remote: %q, qos: %d}", local, remote, qos), l})
@@ -175,7 +175,7 @@ func (c *conversion) bridgeAddresses(b *connection) {
 	}
 	if authorities != nil {
 		b.set("ca", "["+strings.Join(authorities, ", ")+"]", at)
-		c.noteEach(b.own, "the bridge trusts only `ca`. Remove that to trust the authorities of the system", "bridge_tls_use_os_certs")
+		c.noteEach(b.own, "the bridge trusts only `ca`. Remove it to trust the system CAs", "bridge_tls_use_os_certs")
 	}
 	for _, key := range []string{"cert", "key"} {
 		if l, ok := b.own["bridge_"+key+"file"]; ok {
@@ -186,7 +186,7 @@ func (c *conversion) bridgeAddresses(b *connection) {
 		b.set("alpn", "["+strconv.Quote(l.text())+"]", l)
 	}
 	if b.own.is("bridge_insecure") { // `insecure` would accept any authority, too
-		c.note(b.own["bridge_insecure"], "the bridge checks the name in the certificate. If it differs, write it as `server_name`")
+		c.note(b.own["bridge_insecure"], "the bridge checks the name in the certificate. If it differs, set `server_name`")
 	}
 }
 
@@ -230,7 +230,7 @@ func (c *conversion) bridgeLogin(b *connection, o Options) []File {
 	}
 	if o.Output == "" {
 		b.set("password", fmt.Sprintf("{file: %q}", b.name+"-password"), at)
-		c.note(at, "write it into the file %s-password beside the configuration, or give --output, which does that", b.name)
+		c.note(at, "write it to the file %s-password next to the configuration, or use --output to do this for you", b.name)
 		return nil
 	}
 	f := File{Name: o.beside("-" + b.name + "-password"), Text: []byte(at.text() + "\n"), Secret: true}
@@ -249,7 +249,7 @@ func (c *conversion) bridgeProtocol(b *connection) {
 	case "mqttv311":
 		b.set("version", `"3.1.1"`, at)
 	default:
-		c.fault(at, "the value is mqttv50, mqttv311 or mqttv31")
+		c.fault(at, "the value must be mqttv50, mqttv311 or mqttv31")
 	}
 	if b.own.isOff("try_private") {
 		b.set("bridge_flag", "false", b.own["try_private"])
@@ -274,16 +274,16 @@ func (c *conversion) bridgeProtocol(b *connection) {
 // noteBridge explains the options that are not translated.
 func (c *conversion) noteBridge(b *connection) {
 	if clean := cmp.Or(b.own["local_cleansession"], b.own["cleansession"]); clean.yes() && b.waits {
-		c.note(clean, "outgoing messages now wait while the far end is away. Give rules `qos: 0` or `max_age` if they must not arrive late")
+		c.note(clean, "outgoing messages now wait while the remote broker is offline. Give rules `qos: 0` or `max_age` to avoid stale ones")
 	}
 	if at := b.own["start_type"]; at.key != "" && at.word() != "automatic" {
-		c.note(at, "the bridge stays connected, and connects again after a failure")
+		c.note(at, "the bridge stays connected and reconnects after a failure")
 	}
-	c.noteEach(b.own, "local access rules do not apply to a bridge: its rules and `except` say what crosses",
+	c.noteEach(b.own, "the local ACL does not apply to a bridge: its rules and `except` control what is forwarded",
 		"local_username", "local_password")
-	c.noteEach(b.own, "the bridge connects again after growing pauses, and tries its addresses in turn", "restart_timeout", "round_robin")
+	c.noteEach(b.own, "the bridge reconnects with backoff and tries its addresses in turn", "restart_timeout", "round_robin")
 	if b.own.is("bridge_require_ocsp") {
-		c.note(b.own["bridge_require_ocsp"], "the bridge does not check whether the certificate of the far end is revoked")
+		c.note(b.own["bridge_require_ocsp"], "the bridge does not check whether the remote broker's certificate is revoked")
 	}
 	c.noteEach(b.own, "a bridge has no such setting", "bridge_bind_address", "bridge_tls_version", "bridge_ciphers",
 		"bridge_ciphers_tls1.3", "bridge_max_topic_alias", "bridge_receive_maximum", "bridge_session_expiry_interval",

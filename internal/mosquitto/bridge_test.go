@@ -31,7 +31,7 @@ func TestBridges(t *testing.T) {
 		{`topic "a, b}" out 0 # why`, `{local: "a, b}", remote: "a, b}", qos: 0}`, "why"},
 		{"topic a out 0 site", `so the filter is "sitea"`, "left out"},
 		{"topic # out 0 site", "none of its topics is translated", "bridges:"},
-		{all + "bridge_identity me\nbridge_psk abcdef", "no pre-shared keys", "abcdef"},
+		{all + "bridge_identity me\nbridge_psk abcdef", "does not support pre-shared keys", "abcdef"},
 		{all + "bridge_psk abcdef", "the bridge is left out", "bridges:"},
 		{all + "addresses a:1 ::1:2 #c\nbridge_cafile ca", `url: ["mqtts://a:1", "mqtts://[::1]:2"]`, "mqtt://"},
 		{all + "bridge_cafile ca\nbridge_insecure true", "`server_name`", "insecure: "},

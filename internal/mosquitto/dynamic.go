@@ -49,7 +49,7 @@ func importDynamic(file string, text []byte, o Options) (Result, error) {
 		r.Files = []File{{Name: name, Text: d.Anonymous}}
 		add(unnamed + "set `authentication.methods: [identity, anonymous]` and `authorization.policy: " + scalar(name) + "`")
 	} else if d.Anonymous != nil {
-		add(unnamed + "give --output, which also writes the rules for anonymous clients")
+		add(unnamed + "use --output, which also writes the rules for anonymous clients")
 	}
 	if d.NoShared {
 		add("set `shared.disabled: true`")
@@ -59,7 +59,7 @@ func importDynamic(file string, text []byte, o Options) (Result, error) {
 }
 
 func importThem(file string) string {
-	return "When the broker runs, `myelin ctl user import " + phrase.Printable(cmp.Or(file, "FILE")) + "` adds the users and roles"
+	return "Once the broker is running, `myelin ctl user import " + phrase.Printable(cmp.Or(file, "FILE")) + "` adds the users and roles"
 }
 
 func dynamicNotes(file string, d dynsec.Result, order int) (all []Note) {
@@ -80,7 +80,7 @@ func (c *conversion) dynamicAccess(l *listener, anonymous bool) *obstacle {
 	at := l.applied[dynamicPlugin]
 	for _, key := range []string{"password_file", "acl_file"} {
 		if other := l.applied[key]; other.key != "" {
-			return &obstacle{other, "it also has dynamic security, and Myelin would combine the two in another way. Remove one of them"}
+			return &obstacle{other, "it also has dynamic security, and Myelin would combine the two differently. Remove one of them"}
 		}
 	}
 	switch file := c.path(at.text()); {
@@ -126,7 +126,7 @@ func (c *conversion) finishDynamic(o Options) ([]File, error) {
 	file := c.path(c.dynamic.text())
 	text, err := readable.File(file, dynsec.MaxFile)
 	if err != nil {
-		return nil, errors.Join(errors.New(c.dynamic.where()+": cannot read the file of dynamic security"), err)
+		return nil, errors.Join(errors.New(c.dynamic.where()+": cannot read the dynamic security file"), err)
 	}
 	d, err := dynsec.Convert(file, text, o.Version)
 	if err != nil {
@@ -139,7 +139,7 @@ func (c *conversion) finishDynamic(o Options) ([]File, error) {
 		c.set("shared.disabled", "true", c.dynamic)
 	}
 	if o.Output == "" {
-		c.note(c.dynamic, "give --output, which also writes the users and roles, and any rules for anonymous clients")
+		c.note(c.dynamic, "use --output, which also writes the users and roles, and any rules for anonymous clients")
 		return nil, nil
 	}
 	files := []File{{o.beside("-users.jsonl"), d.Users, true}}

@@ -198,18 +198,18 @@ type obstacle struct {
 // explanation.
 func untranslatableOptions(port string) [][2]string {
 	return [][2]string{
-		{"mount_point", "its clients would see all topics. A policy can limit them to theirs (docs/tasks/authorization.md)"},
+		{"mount_point", "its clients would see all topics. A policy can limit them to their own (docs/tasks/authorization.md)"},
 		{"bind_interface", "use an address of the interface instead, such as tcp://192.0.2.7:" + port},
-		{"psk_hint", "Go's TLS has no pre-shared keys. Give clients certificates (docs/tasks/tls.md)"},
-		{"enable_proxy_protocol", "write it with the addresses of the proxies, in `access.proxies`"},
-		{"websockets_origin", "write the origins of web pages in `access.origins`"},
+		{"psk_hint", "Go's TLS does not support pre-shared keys. Use client certificates (docs/tasks/tls.md)"},
+		{"enable_proxy_protocol", "list the proxies' addresses in `access.proxies`"},
+		{"websockets_origin", "list the allowed origins in `access.origins`"},
 	}
 }
 
 // listener translates a listener. It returns an obstacle if the result would be more open than in Mosquitto.
 func (c *conversion) listener(l *listener) *obstacle {
 	if at, ok := c.general["clientid_prefixes"]; ok {
-		return &obstacle{at, "only clients whose identifiers have this prefix may connect, and Myelin has no such setting. Remove " +
+		return &obstacle{at, "only clients whose IDs have this prefix may connect, and Myelin has no such setting. Remove " +
 			"the line, and write a policy with `when: client startsWith \"...\"` (docs/tasks/authorization.md)"}
 	}
 	if c.undone.key != "" {
@@ -219,7 +219,7 @@ func (c *conversion) listener(l *listener) *obstacle {
 		return l.unclear
 	}
 	if at := l.own["protocol"]; at.word() == "http_api" {
-		return &obstacle{at, "Myelin has an API and a web page of its own, on `http.listen` (docs/tasks/api.md)"}
+		return &obstacle{at, "Myelin has its own API and web UI, on `http.listen` (docs/tasks/api.md)"}
 	}
 	for _, o := range untranslatableOptions(l.port) {
 		if at, there := l.own[o[0]]; there {
@@ -260,7 +260,7 @@ func (c *conversion) versions(l *listener) *obstacle {
 	}
 	listed := strings.Fields(strings.ReplaceAll(at.rest, ",", " "))
 	if !slices.Contains(listed, "3") || !slices.Contains(listed, "4") || !slices.Contains(listed, "5") {
-		return &obstacle{at, "Myelin accepts all versions of MQTT"}
+		return &obstacle{at, "Myelin accepts all MQTT versions"}
 	}
 	c.note(at, noSetting)
 	return nil
@@ -277,14 +277,14 @@ func (c *conversion) noteSocket(l *listener) {
 	}
 	c.noteEach(l.own, "Myelin serves no files: use a web server", "http_dir")
 	c.noteEach(l.own, "the QoS is not limited: a policy can limit the QoS of topics (docs/tasks/authorization.md)", "max_qos")
-	c.noteEach(l.own, "Go chooses the ciphers; it has no weak ones", "ciphers", "ciphers_tls1.3", "dhparamfile")
-	c.noteEach(l.own, "keys are PEM files", "tls_engine", "tls_keyform", "tls_engine_kpass_sha1")
+	c.noteEach(l.own, "Go chooses the ciphers; none of them is weak", "ciphers", "ciphers_tls1.3", "dhparamfile")
+	c.noteEach(l.own, "keys must be PEM files", "tls_engine", "tls_keyform", "tls_engine_kpass_sha1")
 	c.noteEach(l.own, "Myelin refuses expired certificates: renew them", "disable_client_cert_date_checks")
 	c.noteEach(l.own, "it has no effect without `enable_proxy_protocol`", "proxy_protocol_v2_require_tls")
 	c.noteEach(l.own, ownIdentifiers, "listener_auto_id_prefix")
 }
 
-const ownIdentifiers = "the identifiers that Myelin assigns do not have this prefix: adapt access rules that rely on it"
+const ownIdentifiers = "the client IDs that Myelin assigns do not have this prefix: update ACL rules that rely on it"
 
 // secure reports whether a listener uses TLS. Mosquitto requires both files for it.
 func (l *listener) secure() bool { return l.own["certfile"].key != "" && l.own["keyfile"].key != "" }
@@ -372,14 +372,14 @@ func (c *conversion) tls(l *listener) *obstacle {
 	ca := l.own["cafile"]
 	if ca.key == "" {
 		return &obstacle{required, "it accepts no client certificate without `cafile`. " +
-			"Put the certificates of a `capath` folder into one file"}
+			"Put the certificates from a `capath` directory into one file"}
 	}
 	file := c.file(ca)
 	c.noteUnreadAuthorities(ca, file)
 	if why := unrooted(file); why != "" {
 		return &obstacle{ca, why}
 	}
-	c.noteEach(l.own, "only the authorities in `cafile` count: add those of this folder to that file", "capath")
+	c.noteEach(l.own, "only the CAs in `cafile` are trusted: add this directory's CAs to that file", "capath")
 	add("client_ca", scalar(file))
 	add("client_certs", "required")
 	if crl := l.own["crlfile"]; crl.key != "" {

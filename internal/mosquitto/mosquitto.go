@@ -91,7 +91,7 @@ func Import(file string, o Options) (Result, error) {
 	}
 	plain, _ := readable.Text(text)
 	if emqxLine.Match(plain[:min(len(plain), maxFile)]) {
-		return Result{}, fmt.Errorf("%s looks like a file of EMQX, which cannot be imported: see docs/start/from-emqx.md", file)
+		return Result{}, fmt.Errorf("%s looks like an EMQX file, which cannot be imported: see docs/start/from-emqx.md", file)
 	}
 	if dynsec.Is(plain) || strings.EqualFold(filepath.Ext(file), ".json") {
 		return importDynamic(file, text, o)
@@ -247,7 +247,7 @@ func (c *conversion) file(l line) string {
 	return name
 }
 
-const rootHint = "Is it a path in a container? Then import again with --root and the folder that has the container's " +
+const rootHint = "Is it a path in a container? Then import again with --root and the directory that holds the container's " +
 	"files, or change the path"
 
 func exists(name string) bool {

@@ -67,7 +67,7 @@ func TestImportFails(t *testing.T) {
 	file := filepath.Join(dir, "a.conf")
 	for text, want := range map[string]string{
 		"# home\rlistener 1883\r":                               "a.conf: the lines end with CR alone",
-		"listener 1883\nallow_anonymous yes":                    "a.conf:2: allow_anonymous: the value is true or false",
+		"listener 1883\nallow_anonymous yes":                    "a.conf:2: allow_anonymous: the value must be true or false",
 		"listener 1883\nalow_anonymous true":                    "a.conf:2: alow_anonymous: there is no such option",
 		"listener 1883\nallow_anonymous true\npassword=hunter2": "a.conf:3: password...: there is no such option",
 		"listener 1883\ncertfile a\ncertfile b":                 "a.conf:3: certfile: it appears twice",

@@ -117,11 +117,11 @@ func (o option) fault(l line) string {
 	case l.text() == "" && o.scope != bridge:
 		return "the value is missing"
 	case o.kind == boolean && !slices.Contains([]string{"true", "false", "1", "0"}, v):
-		return "the value is true or false"
+		return "the value must be true or false"
 	case o.kind == word && !slices.Contains(o.words, v):
-		return "the value is " + strings.Join(o.words, " or ")
+		return "the value must be " + strings.Join(o.words, " or ")
 	case o.kind == bounded && (l.number64() < o.min || l.number64() > o.max):
-		return fmt.Sprintf("the number is not between %d and %d", o.min, o.max)
+		return fmt.Sprintf("the number must be between %d and %d", o.min, o.max)
 	}
 	return ""
 }

@@ -71,7 +71,7 @@ func (c *conversion) pluginOption(l line, p *plugin) {
 	case !isOption:
 		c.note(l, "%s", difference(l))
 	case p.name == sqlitePlugin:
-		c.note(l, "it is not translated: `data` decides where Myelin stores, and `durability` when")
+		c.note(l, "it is not translated: `data` decides where Myelin stores data, and `durability` when")
 	case p.replaces() != "" && name != p.replaces():
 		c.fault(l, "the only option of this plugin is "+p.replaces())
 	default:
@@ -105,7 +105,7 @@ func (c *conversion) securityFor(l *listener) (options, *obstacle) {
 			s[dynamicPlugin] = p.options["config_file"]
 		case key == "":
 			return nil, &obstacle{p.at, "a plugin controls its authentication and access. Create a password file for `authentication` " +
-				"with `myelin passwd`, and write access rules (docs/tasks/authorization.md)"}
+				"with `myelin passwd`, and write an ACL (docs/tasks/authorization.md)"}
 		case file.key == "":
 			return nil, &obstacle{p.at, "the plugin has no file: add `plugin_opt_" + key + "`"}
 		case before.key != "" && c.path(before.text()) != c.path(file.text()):

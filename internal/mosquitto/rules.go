@@ -44,7 +44,7 @@ func (c *conversion) finishRules(o Options) []File {
 	c.set("authorization.policy", scalar(c.file(at)), at)
 	c.set("authorization.format", "mosquitto", at)
 	if c.empty(at) {
-		c.note(at, "Myelin does not start with an empty file: write a comment into it to deny everything")
+		c.note(at, "Myelin does not start with an empty file: add a comment to it to deny everything")
 	}
 	if c.implicit(first) && c.perListener {
 		c.note(at, "Mosquitto ignores this line without a `listener`; Myelin does not")

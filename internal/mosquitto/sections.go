@@ -166,7 +166,7 @@ func (c *conversion) owner(l line, s *section) *listener {
 			"loses such lines. Move include_dir to the end of the file, and import again"})
 	case s.ported && s.to != c.first:
 		o := &obstacle{l, "this line belongs to the `listener` before it in Mosquitto 2.0, and to `port` or `bind_address` in 2.1. " +
-			"Replace these by a `listener` line, and import again"}
+			"Replace these with a `listener` line, and import again"}
 		s.to.unclear = cmp.Or(s.to.unclear, o)
 		c.first.unclear = cmp.Or(c.first.unclear, o)
 	}
@@ -181,7 +181,7 @@ func (c *conversion) addListener(at line) *listener {
 	}
 	switch n := (line{rest: l.port}).number64(); {
 	case n < 0 || n > 65535:
-		c.fault(at, "the port is between 1 and 65535")
+		c.fault(at, "the port must be between 1 and 65535")
 	case n == 0 && l.host == "":
 		c.fault(at, "a listener with port 0 needs the path of a Unix socket")
 	}

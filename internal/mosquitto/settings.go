@@ -74,7 +74,7 @@ func (c *conversion) connections(l line) {
 		c.set(key, fmt.Sprint(min(l.number64(), 1<<30)), l)
 	}
 	if l.key == "global_max_clients" {
-		c.note(l, "`%s` has the lower of this and global_max_connections, and does not count absent clients", key)
+		c.note(l, "`%s` is the lower of this and global_max_connections, and does not count offline clients", key)
 	}
 }
 
@@ -128,7 +128,7 @@ func (c *conversion) logDestination(l line) {
 	case to != "file":
 		c.fault(l, "there is no such destination")
 	case name == "":
-		c.fault(l, "the name of the file is missing")
+		c.fault(l, "the file name is missing")
 	case filepath.Dir(name) == "/var/log/mosquitto" && c.root == "":
 		c.set("log.file", "/var/log/myelin/myelin.log", l)
 	case !exists(filepath.Dir(c.path(name))):
@@ -160,7 +160,7 @@ func (c *conversion) finishSettings(o Options) {
 	case strings.TrimSuffix(where.text(), "/") == "/var/lib/mosquitto" && c.root == "":
 		c.set("data", "/var/lib/myelin", where)
 	case !exists(c.path(where.text())):
-		c.note(where, "the folder %s: the data goes to myelin-data, beside the new file. Set `data` for another place",
+		c.note(where, "the folder %s: the data goes to myelin-data, next to the new file. Set `data` to change this",
 			whyMissing(c.path(where.text())))
 	default:
 		c.set("data", scalar(filepath.Join(c.path(where.text()), "myelin-data")), where)
@@ -192,7 +192,7 @@ func (c *conversion) database(folder, name string) string {
 // device may have memory for only 20 messages in flight.
 func (c *conversion) finishDefaults() {
 	if c.general["max_packet_size"].key == "" {
-		c.note(line{}, "packets have up to 2000000 bytes, as with Mosquitto 2.1. Version 2.0 has no limit: raise "+
+		c.note(line{}, "packets are limited to 2000000 bytes, as with Mosquitto 2.1. Version 2.0 has no limit: raise "+
 			"`limits.max_packet_size` for larger messages")
 	}
 	// No device relies on losing messages, so a queue gets Mosquitto's policy only with a limit from the file.

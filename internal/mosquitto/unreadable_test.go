@@ -21,7 +21,7 @@ func TestNotesSayWhyAFileCannotBeUsed(t *testing.T) {
 		"password_file " + loop:          "too many levels",
 		"persistence_location " + loop:   "too many levels",
 		"log_dest file " + loop + "/log": "too many levels",
-		mutualTLS + "cafile " + dir:      "authorities are not checked",
+		mutualTLS + "cafile " + dir:      "CAs are not checked",
 	} {
 		result, err := imported(t, "listener 1883\nallow_anonymous true\n"+lines+"\n")
 		if got := fmt.Sprint(result.Notes); err != nil || !strings.Contains(got, want) {

@@ -25,7 +25,7 @@ func difference(l line) string {
 	case "websockets_log_level":
 		return unless(l.number64() == 0, "WebSocket has no log of its own: set `log.level`")
 	case "set_tcp_nodelay":
-		return unless(l.yes(), "Myelin always turns Nagle's algorithm off")
+		return unless(l.yes(), "Myelin always disables Nagle's algorithm")
 	case "allow_duplicate_messages":
 		return unless(!l.yes(), "a client gets one copy of a message, even if several of its subscriptions match")
 	case "upgrade_outgoing_qos":
@@ -38,21 +38,21 @@ func difference(l line) string {
 	case "memory_limit":
 		return "set `limits.memory`, and `queue.total_bytes` for queued messages"
 	case "log_timestamp":
-		return unless(l.yes(), "Myelin has no setting that leaves the time out of the log")
+		return unless(l.yes(), "Myelin has no setting to omit timestamps from the log")
 	case "log_timestamp_format":
-		return "the times in the log have a fixed format: adapt programs that read them"
+		return "log timestamps have a fixed format: adapt programs that read them"
 	case "log_facility":
-		return "Myelin does not write to syslog: set `SyslogFacility=` in the unit of systemd"
+		return "Myelin does not write to syslog: set `SyslogFacility=` in the systemd unit"
 	case "pid_file":
 		return "Myelin writes no such file: adapt scripts that read it, for example to `systemctl reload myelin`"
 	case "autosave_interval", "autosave_on_changes":
 		return "it is not translated: `durability` decides when changes reach the disk (docs/concepts/durability.md)"
 	case "retry_interval":
-		return "Myelin sends a message again only when its client reconnects, as Mosquitto 2 does"
+		return "Myelin resends a message only when its client reconnects, as Mosquitto 2 does"
 	case "user":
-		return "Myelin does not change its user: start it as the right one, as the package's service does"
+		return "Myelin does not switch users: start it as the right user, as the package's service does"
 	case "retain_expiry_interval":
-		return "give messages an expiry of their own (MQTT 5)"
+		return "give messages their own expiry interval (MQTT 5)"
 	}
 	return "Myelin has no such setting: docs/reference/configuration.md lists all of them"
 }

@@ -18,7 +18,7 @@ func TestNotesFollowTheValue(t *testing.T) {
 		"allow_duplicate_messages true":             "one copy",
 		"upgrade_outgoing_qos false":                noSetting,
 		"upgrade_outgoing_qos true":                 "forbids",
-		"log_timestamp false":                       "leaves the time out",
+		"log_timestamp false":                       "omit timestamps",
 		"pid_file /run/m.pid":                       "no such file",
 		"autosave_interval 1800":                    "`durability`",
 		"max_inflight_bytes 100":                    "1024, the nearest",

@@ -21,7 +21,7 @@ func (c *conversion) write(file string) []byte {
 	fmt.Fprintf(b,
 		"# Created by `myelin config import` from %s.\n"+
 			"# `myelin config check` checks it; docs/reference/configuration.md lists all keys.\n"+
-			"# Limits without the number of a line are Mosquitto's defaults.\n\n",
+			"# Limits without a line number are Mosquitto's defaults.\n\n",
 		phrase.Printable(file))
 	b.WriteString("listeners:\n")
 	for _, x := range c.open {
@@ -53,7 +53,7 @@ func (c *conversion) write(file string) []byte {
 	}
 	c.writeBridges(b)
 	if len(c.notes) > 0 {
-		b.WriteString("\n# Options without a counterpart, or with another meaning:\n")
+		b.WriteString("\n# Options without a counterpart, or with a different meaning:\n")
 	}
 	for _, n := range c.notes {
 		fmt.Fprintf(b, "#\n# %s\n#     %s\n", n.Place(), phrase.Printable(n.Do))

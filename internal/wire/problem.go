@@ -92,7 +92,7 @@ func (c *Conversation) Ending() string {
 	case ByReset:
 		return "the " + Side(c.EndedByClient) + " reset the connection"
 	case ByReuse:
-		return "the client began a new connection from the same port, as after a restart"
+		return "the client opened a new connection from the same port, as after a restart"
 	}
 	return "the connection stayed open"
 }
@@ -119,10 +119,10 @@ func unestablished(c *tcp.Conn, end tcp.End, oneWay bool) Problem {
 			Advice: "the address is wrong, the machine is off, or a route is missing"}
 	case c.Refused != "":
 		return Problem{Kind: "refused", Text: "the connection was refused (ICMP: " + string(c.Refused) + ")",
-			Advice: "a firewall on the server or on the way rejects the port: open it"}
+			Advice: "a firewall on the server or along the path rejects the port: open it"}
 	case c.Accepted.IsZero() && end == tcp.Reset && c.By == 1:
 		return Problem{Kind: "refused", Text: "the server refused the connection (TCP reset)",
-			Advice: "nothing listens there, or a firewall rejects the port: does the broker run, and not only on localhost?"}
+			Advice: "nothing is listening there, or a firewall rejects the port: is the broker running, and not only on localhost?"}
 	case !c.Accepted.IsZero():
 		return Problem{Kind: "half-open", Text: "the server accepted the connection, but the client did not complete the TCP handshake",
 			Advice: "this is a port scan or a health check, or the server's answer does not reach the client: check the route back"}
@@ -163,22 +163,22 @@ func (c *Conversation) conclude(at time.Time) {
 }
 
 const (
-	useMQTT  = "if the port serves plain MQTT, use mqtt:// instead of ws:// or http://, or the port of WebSocket"
-	useTLS   = "switch TLS on in the client (mqtts:// or wss://), or use the port without TLS"
-	usePlain = "switch TLS off in the client, or use the port of TLS, usually 8883"
+	useMQTT  = "if the port serves plain MQTT, use mqtt:// instead of ws:// or http://, or the WebSocket port"
+	useTLS   = "enable TLS in the client (mqtts:// or wss://), or use the port without TLS"
+	usePlain = "disable TLS in the client, or use the TLS port, usually 8883"
 
-	checkServerCertificate = "give the client the file of the server's authority (CA), and check the host name and its clock"
-	checkClientCertificate = "check that the client sends a certificate, that it is valid, and that the server trusts its authority"
+	checkServerCertificate = "give the client the server's CA certificate, and check the host name and its clock"
+	checkClientCertificate = "check that the client sends a certificate, that it is valid, and that the server trusts its CA"
 	readAlert              = "; --tls-keylog shows the alert"
 )
 
 var plainText = Problem{Kind: "text", Text: "the client sent text instead of MQTT",
-	Advice: "a guess: a modem in transparent mode passes AT commands on, or the program speaks another protocol"}
+	Advice: "a guess: a modem in transparent mode is forwarding AT commands, or the client speaks another protocol"}
 
 // WhySilent returns a likely reason why the server did not answer a client whose first bytes were valid.
 func (c *Conversation) WhySilent() string {
 	if c.EndedByServer() {
-		return "a rule of the server denies the client's address, or a limit of connections is reached"
+		return "a server rule denies the client's address, or a connection limit has been reached"
 	}
 	return "the server is stopped or overloaded"
 }
@@ -196,14 +196,14 @@ func wrongAnswer(b []byte, secured, web bool) (p Problem, wrong bool) {
 		return Problem{Kind: "http", Text: "the client speaks HTTP, but the server does not", Advice: useMQTT}, true
 	case !web && b[0] == 'H':
 		return Problem{Kind: "mqtt-to-http", Text: "the client speaks MQTT, but the server answers with HTTP",
-			Advice: "use ws:// or wss:// in the client, or the port of plain MQTT"}, true
+			Advice: "use ws:// or wss:// in the client, or the plain MQTT port"}, true
 	}
 	return p, false
 }
 
 // unfinishedTLS explains a TLS handshake that was not completed although neither side sent an alert.
 func (c *Conversation) unfinishedTLS(at time.Time) Problem {
-	p := Problem{Kind: "tls-handshake", Text: "the TLS handshake did not end, and " + c.Ending()}
+	p := Problem{Kind: "tls-handshake", Text: "the TLS handshake did not complete, and " + c.Ending()}
 	switch stage := c.tls.Stage(); {
 	case c.Closing.IsZero() && c.Closed.Sub(c.Ready) < handshakeGrace:
 		p.Text = "the capture ends during the TLS handshake"
@@ -274,9 +274,9 @@ func alertAdvice(a *decrypt.Alert, stage decrypt.Stage) string {
 		if !a.FromClient && stage > decrypt.Begun {
 			return "the server probably requires a client certificate: " + checkClientCertificate
 		}
-		return "client and server have no common cipher suite, curve or type of certificate, or the server needs its name (SNI)"
+		return "client and server have no common cipher suite, curve or certificate type, or the server needs its name (SNI)"
 	case 70, 86: // protocol_version, inappropriate_fallback
-		return "client and server have no common version of TLS: compare their minimum and maximum versions"
+		return "client and server have no common TLS version: compare their minimum and maximum versions"
 	case 20, 21, 51, 115: // a record or a signature does not verify; unknown_psk_identity
 		return "a key is wrong: check the pre-shared key and its identity, or that each private key belongs to its certificate"
 	case 22: // record_overflow
@@ -296,10 +296,10 @@ func (c *Conversation) obstacle(err error) Problem {
 	switch {
 	case errors.Is(err, decrypt.ErrNoKeys) && (c.options.Keys == nil || c.options.Keys.Empty()):
 		p.Text = fmt.Sprintf("encrypted with %s, and there are no keys", c.tls.Version)
-		p.Advice = "give the client's key log (SSLKEYLOGFILE) with --tls-keylog; " + tap
+		p.Advice = "pass the client's key log (SSLKEYLOGFILE) with --tls-keylog; " + tap
 	case errors.Is(err, decrypt.ErrNoKeys):
 		p.Text = fmt.Sprintf("encrypted with %s, and the key log has no keys for it", c.tls.Version)
-		p.Advice = "each connection has keys of its own: write the key log while you capture"
+		p.Advice = "each connection has its own keys: write the key log while you capture"
 	case errors.Is(err, decrypt.ErrHandshake):
 		p.Advice = "start the capture before the client connects, and capture whole frames in both directions"
 	case !errors.Is(err, decrypt.ErrRecord) && !errors.Is(err, decrypt.ErrWrongKeys):

@@ -14,9 +14,9 @@ import (
 )
 
 var (
-	plainHTTP   = Problem{Kind: "http", Text: "the client sent an HTTP request that asks for no WebSocket", Advice: useMQTT}
+	plainHTTP   = Problem{Kind: "http", Text: "the client sent an HTTP request without a WebSocket upgrade", Advice: useMQTT}
 	compression = Problem{Kind: "compressed", Limit: true, Text: "the WebSocket uses compression, which cannot be decoded",
-		Advice: "switch permessage-deflate off in the client or in the server"}
+		Advice: "disable permessage-deflate in the client or in the server"}
 )
 
 // webSocket decodes a WebSocket connection. In each array, index 0 is the client and index 1 is the server.
@@ -96,7 +96,7 @@ func (w *webSocket) feed(fromClient bool, b []byte) (messages []byte, skipped in
 		w.lost[side] = true
 		skipped += len(b) - n
 	} else if err != nil {
-		p = &Problem{Kind: "websocket", Text: "the " + Side(fromClient) + " sent a wrong frame: " + err.Error()}
+		p = &Problem{Kind: "websocket", Text: "the " + Side(fromClient) + " sent an invalid frame: " + err.Error()}
 		skipped += len(b) - n
 	}
 	return b[:n], skipped, p
@@ -117,7 +117,7 @@ func (w *webSocket) handshake(fromClient bool, head []byte) *Problem {
 			return &plainHTTP
 		}
 		return &Problem{Kind: "websocket", Text: "the client asks for a WebSocket without the subprotocol mqtt",
-			Advice: "set the subprotocol in the client, or use a library for MQTT"}
+			Advice: "set the subprotocol in the client, or use an MQTT library"}
 	}
 	response, err := http.ReadResponse(r, nil)
 	if err != nil {
@@ -126,7 +126,7 @@ func (w *webSocket) handshake(fromClient bool, head []byte) *Problem {
 	if response.StatusCode != http.StatusSwitchingProtocols {
 		return &Problem{Kind: "websocket",
 			Text:   fmt.Sprintf("the server refuses the WebSocket connection with %q", phrase.Cut(response.Status, 80)),
-			Advice: "check the path, often /mqtt, ws:// or wss://, origin, credentials, and that a proxy passes Upgrade on"}
+			Advice: "check the path, often /mqtt, ws:// or wss://, origin, credentials, and that a proxy forwards the Upgrade header"}
 	}
 	if response.Header.Get("Sec-Websocket-Extensions") != "" { // all that are in use compress
 		return &compression

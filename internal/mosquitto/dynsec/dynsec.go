@@ -84,7 +84,7 @@ func Convert(file string, text []byte, version string) (Result, error) {
 	}
 	clients := c.named(root, "clients", "username")
 	if len(clients) == 0 && len(c.faults) == 0 {
-		c.fault(root, "there is no list `clients` with a client: is this the file of Mosquitto's dynamic security?")
+		c.fault(root, "the `clients` list is missing or empty: is this a Mosquitto dynamic security file?")
 	}
 	c.readRoles(root)
 	groups, anonymous := c.readGroups(root)

@@ -131,10 +131,10 @@ func TestClients(t *testing.T) {
 func TestFaultsNameTheirLines(t *testing.T) {
 	client := func(fields string) string { return "{\"clients\": [\n{\"username\": \"a\", " + fields + "}]}" }
 	for text, want := range map[string]string{
-		"{}":                                 "f:1: there is no list `clients`",
-		"{\n\"clients\": [":                  "f:2: the file ends too early",
+		"{}":                                 "f:1: the `clients` list is missing",
+		"{\n\"clients\": [":                  "f:2: unexpected end of file",
 		"{\n\"clients\": []\n\"roles\": []}": "f:3: this is not valid JSON",
-		"{}\n\n{}":                           "f:3: there is text after",
+		"{}\n\n{}":                           "f:3: unexpected text after",
 		"{\n\"a\": \"\xfc\"}":                "f:2: it is not UTF-8",
 		`{"a":` + strings.Repeat("[", 100):   "f:1: a file has at most",
 		client(`"disabled": "true"`):         "f:2: disabled must be true or false",

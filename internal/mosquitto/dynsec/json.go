@@ -60,7 +60,7 @@ func parse(text []byte) (root *node, line int, err error) {
 		last := open[len(open)-1]
 		switch name, isText := t.(string); {
 		case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-			return nil, line, errors.New("the file ends too early")
+			return nil, line, errors.New("unexpected end of file")
 		case err != nil: // its text may show a part of a hash
 			return nil, line + leadingLines(rest), errors.New("this is not valid JSON: look for a missing or extra comma, quote or bracket")
 		case values > 2*maxValues, len(open) > maxDepth, last.value == json.Delim('{') && len(last.items) > maxKeys:
@@ -88,7 +88,7 @@ func parse(text []byte) (root *node, line int, err error) {
 		}
 	}
 	if rest := text[d.InputOffset():]; len(bytes.TrimSpace(rest)) > 0 {
-		return nil, line + leadingLines(rest), errors.New("there is text after the object")
+		return nil, line + leadingLines(rest), errors.New("unexpected text after the object")
 	}
 	return root, line, nil
 }
@@ -106,7 +106,7 @@ func field[T string | bool | float64](c *conversion, in *node, key string) (valu
 		return value, false
 	}
 	if value, ok = n.value.(T); !ok {
-		want := map[any]string{"": "a text in quotes", false: "true or false, without quotes", 0.0: "a number, without quotes"}
+		want := map[any]string{"": "a quoted string", false: "true or false, without quotes", 0.0: "a number, without quotes"}
 		c.fault(n, "%s must be %s", key, want[value])
 	}
 	return value, ok

@@ -18,7 +18,7 @@ const (
 // in what it may receive, the list starts with a generated role that enforces this.
 func (c *conversion) chain(at *node, roles []*role) []string {
 	if len(roles) > maxChain {
-		c.fault(at, "a client has at most %d roles, with those of its groups", maxChain)
+		c.fault(at, "a client may have at most %d roles, including its groups' roles", maxChain)
 		return nil
 	}
 	var key strings.Builder

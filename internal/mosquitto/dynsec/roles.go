@@ -111,7 +111,7 @@ func (c *conversion) readRules(name string, n *node) (all []rule) {
 	return all
 }
 
-const unsubscribes = "a client can always end its own subscriptions in Myelin"
+const unsubscribes = "a client can always unsubscribe in Myelin"
 
 // applies reports whether r concerns an action that Myelin checks. It also records the rule's top-level $ topic, if
 // any, in c.roots.
@@ -121,7 +121,7 @@ func (c *conversion) applies(r rule) bool {
 	case strings.HasPrefix(first, "$CONTROL"):
 		if r.allow {
 			role, _, _ := strings.Cut(r.about, ": "+r.kind)
-			c.notes[Note{0, role, "its rules for $CONTROL are left out: manage users with `myelin ctl`, the API or the page"}] = true
+			c.notes[Note{0, role, "its rules for $CONTROL are left out: manage users with `myelin ctl`, the API or the web UI"}] = true
 		}
 		return false
 	case strings.HasPrefix(r.kind, "unsubscribe"):
@@ -256,7 +256,7 @@ func (c *conversion) readDefaults(n *node) {
 	}
 	if len(c.defaults.subscribe) == 0 {
 		c.notes[Note{n.line, about, "shared subscriptions are off (`shared.disabled: true`), because Myelin has no rules for " +
-			"groups. If you switch them on, a client can join any group for the topics that it may receive"}] = true
+			"groups. If you enable them, a client can join any group for the topics that it may receive"}] = true
 	}
 	if allow, _ := field[bool](c, n, "unsubscribe"); !allow {
 		c.notes[Note{n.line, about, unsubscribes}] = true

@@ -37,11 +37,11 @@ const headSize = len(magic) + 4 + 4
 const placeHint = "the file is usually /var/lib/mosquitto/mosquitto.db; persistence_location in mosquitto.conf says where it is"
 
 // saveHint explains how to get a complete file.
-const saveHint = "stop Mosquitto, which saves the file then, or send it SIGUSR1, and import that file"
+const saveHint = "stop Mosquitto, which makes it save the file, or send it SIGUSR1, and import that file"
 
 // otherFormats lists file formats that users may try to import by mistake.
 var otherFormats = []struct{ magic, what, hint string }{
-	{"SQLite format 3\x00", "it is a database of Mosquitto's plugin persist-sqlite, and only files of `persistence true` can be imported",
+	{"SQLite format 3\x00", "it is a Mosquitto persist-sqlite database, and only files written by `persistence true` can be imported",
 		"a bridge from the running Mosquitto copies the retained messages, see docs/reference/mosquitto.md; sessions are not copied"},
 	{"\x1f\x8b", "it is compressed", "unpack it with gunzip first"},
 	{"BZh", "it is compressed", "unpack it with bunzip2 first"},
@@ -68,7 +68,7 @@ func openFile(name string) (*file, *os.File, error) {
 	case fi.IsDir():
 		return nil, nil, &FileError{
 			"it is a directory",
-			"name the file in it, which is mosquitto.db unless persistence_file says otherwise",
+			"specify the file inside it, which is mosquitto.db unless persistence_file says otherwise",
 		}
 	case !fi.Mode().IsRegular():
 		return nil, nil, &FileError{"it is not a regular file", "copy its contents to a file first"}
@@ -111,20 +111,20 @@ func newFile(r io.ReaderAt, size int64) (*file, error) {
 	}
 	switch {
 	case !bytes.HasPrefix(head, []byte(magic[:min(len(magic), len(head))])):
-		return nil, &FileError{What: "it is not a database of Mosquitto", Hint: placeHint}
+		return nil, &FileError{What: "it is not a Mosquitto database", Hint: placeHint}
 	case len(head) < headSize:
-		return nil, &FileError{What: "it ends within its first bytes", Hint: saveHint}
+		return nil, &FileError{What: "it is truncated within its first bytes", Hint: saveHint}
 	}
 	switch f.version = binary.BigEndian.Uint32(head[headSize-4:]); {
 	case f.version < 5:
 		return nil, &FileError{
-			What: fmt.Sprintf("it has format version %d, of Mosquitto 1.5 or older, and this program knows versions 5 and 6", f.version),
-			Hint: "start Mosquitto 2 once with this file and stop it: then the file has version 6",
+			What: fmt.Sprintf("it has format version %d (Mosquitto 1.5 or older), but Myelin supports versions 5 and 6", f.version),
+			Hint: "start Mosquitto 2 once with this file and stop it: this converts the file to version 6",
 		}
 	case f.version > 6:
 		return nil, &FileError{
-			What: fmt.Sprintf("it has format version %d, and this program knows versions 5 and 6", f.version),
-			Hint: "a newer myelin may know it",
+			What: fmt.Sprintf("it has format version %d, but Myelin supports versions 5 and 6", f.version),
+			Hint: "a newer version of Myelin may support it",
 		}
 	}
 	return f, nil
@@ -145,7 +145,7 @@ func (f *file) read(at int64, n, ahead int) ([]byte, error) {
 	if got, err := f.r.ReadAt(f.window, at); got < size {
 		f.window = f.window[:0]
 		if errors.Is(err, io.EOF) {
-			err = errors.New("it has become shorter meanwhile")
+			err = errors.New("the file shrank while it was being read")
 		}
 		return nil, fmt.Errorf("read at byte %d: %w", at, err)
 	}
@@ -178,7 +178,7 @@ func (f *file) record(at int64, ahead int) *record {
 	r := &record{at: at}
 	left := f.size - at - recordHead
 	if left < 0 {
-		r.fail("the file is cut short")
+		r.fail("the file is truncated")
 		return r
 	}
 	var n int64

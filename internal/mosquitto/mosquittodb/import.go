@@ -121,7 +121,7 @@ func (i *importer) lines(was contents, yield func(line any) error) error {
 		return err
 	}
 	i.countSkipped(i.lost, "record", "their clients have no session")
-	i.countSkipped(i.unknown, "record", "their kind is not known")
+	i.countSkipped(i.unknown, "record", "their type is unknown")
 	return nil
 }
 
@@ -130,7 +130,7 @@ func (i *importer) omits(was contents, s *session) bool {
 	why := ""
 	switch {
 	case was.HasSession(s.id):
-		why = "the store has sessions with these client identifiers"
+		why = "the store has sessions with these client IDs"
 	case s.expiry == 0 && i.f.version > 5:
 		why = "they end with the connection"
 	case s.ends > 0 && s.ends <= i.now:
@@ -155,7 +155,7 @@ func (i *importer) drops(s *session, d *delivery) bool {
 	case m.expired && !d.sent():
 		why = "they have expired"
 	case d.qos == packet.AtMostOnce:
-		why = "QoS 0 is not stored for clients that are away"
+		why = "QoS 0 is not stored for offline clients"
 	default:
 		return false
 	}

@@ -156,7 +156,7 @@ retained state/lamp=on
 			want := Report{Retained: 3, Sessions: 2, Subscriptions: 4, Queued: 8, Left: []Left{
 				{1, "session", "they have expired"}, {1, "queued message", "their sessions are not imported"},
 				{1, "session", "they end with the connection"},
-				{1, "queued message", "they have expired"}, {1, "queued message", "QoS 0 is not stored for clients that are away"},
+				{1, "queued message", "they have expired"}, {1, "queued message", "QoS 0 is not stored for offline clients"},
 				{1, "retained message", "they have expired"},
 			}}
 			if !reflect.DeepEqual(r, want) {
@@ -246,7 +246,7 @@ retained r/3=mine
 retained r/4=theirs
 `)
 	if want := (Report{Retained: 2, Sessions: 1, Left: []Left{
-		{1, "session", "the store has sessions with these client identifiers"},
+		{1, "session", "the store has sessions with these client IDs"},
 		{2, "retained message", "the store has others for these topics"},
 	}}); !reflect.DeepEqual(r, want) {
 		t.Errorf("got %+v, want %+v", r, want)
@@ -275,14 +275,14 @@ func TestImportRefuses(t *testing.T) {
 		want []string
 	}{
 		{"empty", nil, []string{"it is empty"}},
-		{"text", []byte("persistence true\n"), []string{"it is not a database of Mosquitto"}},
+		{"text", []byte("persistence true\n"), []string{"it is not a Mosquitto database"}},
 		{"SQLite", []byte("SQLite format 3\x00..."), []string{"persist-sqlite"}},
 		{"gzip", []byte("\x1f\x8b\x08..."), []string{"compressed"}},
-		{"part of the head", whole[:20], []string{"ends within"}},
+		{"part of the head", whole[:20], []string{"truncated within"}},
 		{"version 4", build(4).b, []string{"version 4"}},
 		{"version 7", build(7).b, []string{"version 7"}},
 		{"last byte missing", whole[:len(whole)-1], []string{"the file ends after 7", fmt.Sprintf("byte %d", len(whole)-16)}},
-		{"last record is a stub", append(slices.Clone(whole), 0, 0, 0), []string{"cut short", fmt.Sprintf("byte %d", len(whole))}},
+		{"last record is a stub", append(slices.Clone(whole), 0, 0, 0), []string{"file is truncated", fmt.Sprintf("byte %d", len(whole))}},
 		{"endless record", append(slices.Clone(bad.b), 0, 0, 0, 2, 0xFF, 0xFF, 0xFF, 0xFF), []string{"the file ends after 0", place}},
 		{"topic with a wildcard", with(func(f *builder) { f.message(1, 0, "a/#", "x", [2]byte{}, "") }), []string{`"a/#"`, place}},
 		{"topic is no text", with(func(f *builder) { f.message(1, 0, "a\xff", "x", [2]byte{}, "") }), []string{"UTF-8", place}},

@@ -1,6 +1,6 @@
 # Created by `myelin config import` from container.conf.
 # `myelin config check` checks it; docs/reference/configuration.md lists all keys.
-# Limits without the number of a line are Mosquitto's defaults.
+# Limits without a line number are Mosquitto's defaults.
 
 listeners:
   - url: tcp://:1883 # container.conf:9
@@ -24,16 +24,16 @@ log:
   connections: true
   level: warn # container.conf:5
 
-# Options without a counterpart, or with another meaning:
+# Options without a counterpart, or with a different meaning:
 #
 # the whole file
-#     packets have up to 2000000 bytes, as with Mosquitto 2.1. Version 2.0 has no limit: raise `limits.max_packet_size` for larger messages
+#     packets are limited to 2000000 bytes, as with Mosquitto 2.1. Version 2.0 has no limit: raise `limits.max_packet_size` for larger messages
 #
 # container.conf:1: persistence true
 #     `myelin store import /mosquitto/data/mosquitto.db --config NEW-FILE` imports the retained messages, sessions and queues
 #
 # container.conf:2: persistence_location /mosquitto/data/
-#     the folder does not exist: the data goes to myelin-data, beside the new file. Set `data` for another place
+#     the folder does not exist: the data goes to myelin-data, next to the new file. Set `data` to change this
 #
 # container.conf:3: log_dest stdout
 #     the log goes to standard error: systemd keeps it (`journalctl -u myelin`), or the shell (`2>> myelin.log`)
@@ -42,7 +42,7 @@ log:
 #     it has no effect, because no `listener` comes before it in its file
 #
 # container.conf:11: password_file /mosquitto/config/passwd
-#     /mosquitto/config/passwd does not exist, and Myelin does not start without it. Is it a path in a container? Then import again with --root and the folder that has the container's files, or change the path
+#     /mosquitto/config/passwd does not exist, and Myelin does not start without it. Is it a path in a container? Then import again with --root and the directory that holds the container's files, or change the path
 #
 # container.conf:12: acl_file /mosquitto/config/acl
 #     /mosquitto/config/acl does not exist, and Myelin does not start without it

@@ -1,6 +1,6 @@
 # Created by `myelin config import` from debian.conf.
 # `myelin config check` checks it; docs/reference/configuration.md lists all keys.
-# Limits without the number of a line are Mosquitto's defaults.
+# Limits without a line number are Mosquitto's defaults.
 
 listeners:
   - url: tcp://localhost:1883
@@ -27,10 +27,10 @@ bridges:
     out:
       - {local: "home/sensors/#", remote: "site-7/sensors/#", qos: 1} # bridge.conf:3
 
-# Options without a counterpart, or with another meaning:
+# Options without a counterpart, or with a different meaning:
 #
 # the whole file
-#     packets have up to 2000000 bytes, as with Mosquitto 2.1. Version 2.0 has no limit: raise `limits.max_packet_size` for larger messages
+#     packets are limited to 2000000 bytes, as with Mosquitto 2.1. Version 2.0 has no limit: raise `limits.max_packet_size` for larger messages
 #
 # debian.conf:2: pid_file /run/mosquitto/mosquitto.pid
 #     Myelin writes no such file: adapt scripts that read it, for example to `systemctl reload myelin`
@@ -42,4 +42,4 @@ bridges:
 #     `client_id` is pi.cloud, as in Mosquitto on this machine. Change it if Mosquitto runs on another one or in a container
 #
 # bridge.conf:6: remote_password ...
-#     write it into the file cloud-password beside the configuration, or give --output, which does that
+#     write it to the file cloud-password next to the configuration, or use --output to do this for you

@@ -1,6 +1,6 @@
 # Created by `myelin config import` from listeners.conf.
 # `myelin config check` checks it; docs/reference/configuration.md lists all keys.
-# Limits without the number of a line are Mosquitto's defaults.
+# Limits without a line number are Mosquitto's defaults.
 
 listeners:
   - url: tcp://127.0.0.1:1883 # listeners.conf:5
@@ -28,10 +28,10 @@ limits:
 log:
   connections: true
 
-# Options without a counterpart, or with another meaning:
+# Options without a counterpart, or with a different meaning:
 #
 # the whole file
-#     packets have up to 2000000 bytes, as with Mosquitto 2.1. Version 2.0 has no limit: raise `limits.max_packet_size` for larger messages
+#     packets are limited to 2000000 bytes, as with Mosquitto 2.1. Version 2.0 has no limit: raise `limits.max_packet_size` for larger messages
 #
 # listeners.conf:2: allow_zero_length_clientid true
 #     it has no effect, because no `listener` comes before it in its file
@@ -43,7 +43,7 @@ log:
 #     other listeners check passwords, so a client that sends a user name needs the right password here, too
 #
 # listeners.conf:10: password_file users
-#     DIR/users does not exist, and Myelin does not start without it. Is it a path in a container? Then import again with --root and the folder that has the container's files, or change the path
+#     DIR/users does not exist, and Myelin does not start without it. Is it a path in a container? Then import again with --root and the directory that holds the container's files, or change the path
 #
 # listeners.conf:11: acl_file rules
 #     DIR/rules does not exist, and Myelin does not start without it
@@ -52,7 +52,7 @@ log:
 #     DIR/guests does not exist, and Myelin does not start without it
 #
 # listeners.conf:15: password_file guests
-#     the listener on port 1885 is left out: Myelin has only one password file, DIR/users. Add the users of this file there with `myelin passwd`
+#     the listener on port 1885 is left out: Myelin has only one password file, DIR/users. Add this file's users to it with `myelin passwd`
 #
 # listeners.conf:20: acl_file strict
 #     the listener on port 1886 is left out: its rules are not those of DIR/rules. To keep it, import again with --output
@@ -61,13 +61,13 @@ log:
 #     the listener on port 1887 is left out: Mosquitto accepts no client on it, because there is neither a password_file nor `allow_anonymous true`. Set in `authentication` who may connect
 #
 # listeners.conf:25: mount_point site/
-#     the listener on port 1888 is left out: its clients would see all topics. A policy can limit them to theirs (docs/tasks/authorization.md)
+#     the listener on port 1888 is left out: its clients would see all topics. A policy can limit them to their own (docs/tasks/authorization.md)
 #
 # listeners.conf:28: bind_interface eth0
 #     the listener on port 1889 is left out: use an address of the interface instead, such as tcp://192.0.2.7:1889
 #
 # listeners.conf:31: plugin_opt_config_file ...
-#     the listener on port 1890 is left out: DIR/missing.json does not exist. Is it a path in a container? Then import again with --root and the folder that has the container's files, or change the path
+#     the listener on port 1890 is left out: DIR/missing.json does not exist. Is it a path in a container? Then import again with --root and the directory that holds the container's files, or change the path
 #
 # listeners.conf:34: plugin /usr/lib/mosquitto_dynamic_security.so
 #     the listener on port 1891 is left out: the plugin has no file: add `plugin_opt_config_file`
@@ -82,10 +82,10 @@ log:
 #     the rules of DIR/rules apply to this listener, too. To keep it open, import again with --output
 #
 # listeners.conf:40: allow_zero_length_clientid true
-#     `allow_empty_client_id` applies to all listeners, and is false because one of them had it so
+#     `allow_empty_client_id` applies to all listeners and is false because one listener disabled it
 #
 # listeners.conf:41: memory_limit 100000000
 #     set `limits.memory`, and `queue.total_bytes` for queued messages
 #
 # listeners.conf:42: user mosquitto
-#     Myelin does not change its user: start it as the right one, as the package's service does
+#     Myelin does not switch users: start it as the right user, as the package's service does

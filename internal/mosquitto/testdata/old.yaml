@@ -1,6 +1,6 @@
 # Created by `myelin config import` from old.conf.
 # `myelin config check` checks it; docs/reference/configuration.md lists all keys.
-# Limits without the number of a line are Mosquitto's defaults.
+# Limits without a line number are Mosquitto's defaults.
 
 listeners:
   - url: tcp://192.0.2.7:1884 # old.conf:3
@@ -19,7 +19,7 @@ queue:
   max_messages: 0 # old.conf:6
   policy: drop_new
 
-# Options without a counterpart, or with another meaning:
+# Options without a counterpart, or with a different meaning:
 #
 # the whole file
-#     packets have up to 2000000 bytes, as with Mosquitto 2.1. Version 2.0 has no limit: raise `limits.max_packet_size` for larger messages
+#     packets are limited to 2000000 bytes, as with Mosquitto 2.1. Version 2.0 has no limit: raise `limits.max_packet_size` for larger messages

@@ -1,6 +1,6 @@
 # Created by `myelin config import` from plugins.conf.
 # `myelin config check` checks it; docs/reference/configuration.md lists all keys.
-# Limits without the number of a line are Mosquitto's defaults.
+# Limits without a line number are Mosquitto's defaults.
 
 listeners:
   - url: tcp://:1883 # plugins.conf:12
@@ -24,22 +24,22 @@ limits:
 log:
   connections: true
 
-# Options without a counterpart, or with another meaning:
+# Options without a counterpart, or with a different meaning:
 #
 # the whole file
-#     packets have up to 2000000 bytes, as with Mosquitto 2.1. Version 2.0 has no limit: raise `limits.max_packet_size` for larger messages
+#     packets are limited to 2000000 bytes, as with Mosquitto 2.1. Version 2.0 has no limit: raise `limits.max_packet_size` for larger messages
 #
 # plugins.conf:4: global_plugin /usr/lib/mosquitto_persist_sqlite.so
 #     Myelin stores sessions and messages itself, in `data`. `myelin store import` does not read SQLite, so it starts without the old ones
 #
 # plugins.conf:5: plugin_opt_sync ...
-#     it is not translated: `data` decides where Myelin stores, and `durability` when
+#     it is not translated: `data` decides where Myelin stores data, and `durability` when
 #
 # plugins.conf:7: plugin_opt_acl_file ...
 #     DIR/rules does not exist, and Myelin does not start without it
 #
 # plugins.conf:9: plugin_opt_password_file ...
-#     DIR/users does not exist, and Myelin does not start without it. Is it a path in a container? Then import again with --root and the folder that has the container's files, or change the path
+#     DIR/users does not exist, and Myelin does not start without it. Is it a path in a container? Then import again with --root and the directory that holds the container's files, or change the path
 #
 # plugins.conf:10: plugin_load spare
 #     it has no effect, because no `plugin_use` line names it
@@ -48,4 +48,4 @@ log:
 #     other listeners check passwords, so a client that sends a user name needs the right password here, too
 #
 # plugins.conf:18: protocol http_api
-#     the listener on port 9883 is left out: Myelin has an API and a web page of its own, on `http.listen` (docs/tasks/api.md)
+#     the listener on port 9883 is left out: Myelin has its own API and web UI, on `http.listen` (docs/tasks/api.md)

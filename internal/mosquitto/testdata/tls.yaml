@@ -1,6 +1,6 @@
 # Created by `myelin config import` from tls.conf.
 # `myelin config check` checks it; docs/reference/configuration.md lists all keys.
-# Limits without the number of a line are Mosquitto's defaults.
+# Limits without a line number are Mosquitto's defaults.
 
 listeners:
   - url: tcp://localhost:1883 # tls.conf:8
@@ -39,10 +39,10 @@ retain:
 sys:
   interval: 0 # tls.conf:5
 
-# Options without a counterpart, or with another meaning:
+# Options without a counterpart, or with a different meaning:
 #
 # the whole file
-#     packets have up to 2000000 bytes, as with Mosquitto 2.1. Version 2.0 has no limit: raise `limits.max_packet_size` for larger messages
+#     packets are limited to 2000000 bytes, as with Mosquitto 2.1. Version 2.0 has no limit: raise `limits.max_packet_size` for larger messages
 #
 # tls.conf:8: listener 1883 localhost
 #     other listeners check user names, so a client that sends one is refused here
@@ -51,7 +51,7 @@ sys:
 #     DIR/certs/ca.crt does not exist, and Myelin does not start without it
 #
 # tls.conf:11: certfile certs/server.crt
-#     DIR/certs/server.crt does not exist, and Myelin does not start without it. Is it a path in a container? Then import again with --root and the folder that has the container's files, or change the path
+#     DIR/certs/server.crt does not exist, and Myelin does not start without it. Is it a path in a container? Then import again with --root and the directory that holds the container's files, or change the path
 #
 # tls.conf:12: keyfile certs/server.key
 #     DIR/certs/server.key does not exist, and Myelin does not start without it
@@ -60,7 +60,7 @@ sys:
 #     DIR/certs/revoked.crl does not exist, and Myelin does not start without it
 #
 # tls.conf:17: ciphers HIGH
-#     Go chooses the ciphers; it has no weak ones
+#     Go chooses the ciphers; none of them is weak
 #
 # tls.conf:18: listener 8884
 #     other listeners check user names, so a client that sends one is refused here

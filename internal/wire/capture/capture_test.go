@@ -134,12 +134,12 @@ func TestBzip2(t *testing.T) {
 // TestForeign checks that other formats are named, also inside a compressed file.
 func TestForeign(t *testing.T) {
 	for start, want := range map[string]string{
-		"GMBU\x00\x02":         "Network Monitor: convert it with `editcap",
-		"snoop\x00\x00\x00":    "snoop: convert it with `editcap",
+		"GMBU\x00\x02":         "Network Monitor capture: convert it with `editcap",
+		"snoop\x00\x00\x00":    "snoop capture: convert it with `editcap",
 		"PK\x03\x04":           "zip archive",
 		"\xFD7zXZ\x00":         "xz -dc",
 		"\x04\x22\x4D\x18":     "lz4 -dc",
-		"\xD4\xC3\xB2\xA1\x01": "version 1 of pcap instead of 2: convert it",
+		"\xD4\xC3\xB2\xA1\x01": "pcap version 1 instead of 2: convert it",
 		strings.Repeat("\x00", 72) + "\x02\x00\x02\xC0": "etl2pcap",
 		strings.Repeat("\x00", 257) + "ustar":           "tar xf",
 	} {

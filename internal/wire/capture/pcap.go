@@ -35,7 +35,7 @@ func (c *Reader) readPcapHeader() error {
 	}
 	order, h, _ := pcapMagic(b[:])
 	if major := order.Uint16(b[4:]); major != 2 {
-		return fmt.Errorf("the file has version %d of pcap instead of 2: %s", major, convert)
+		return fmt.Errorf("the file has pcap version %d instead of 2: %s", major, convert)
 	}
 	c.order = order
 	c.pcap = h

@@ -206,7 +206,7 @@ func (d *dissector) fixedHeader() {
 	case d.t != packet.PUBLISH && flags != want:
 		d.fail(0, flagRule(d.t), "the flags of a %v are %04b instead of %04b", d.t, flags, want)
 	case d.t == packet.AUTH && d.v < packet.V5:
-		d.fail(0, ruleType, "AUTH exists since MQTT 5.0")
+		d.fail(0, ruleType, "AUTH requires MQTT 5.0")
 	}
 	d.add(0, "Type", d.t.String(), meaning)
 	size := d.varint("Remaining Length")

@@ -261,7 +261,7 @@ func (r *reader) escaped(line string) ([]byte, error) {
 	if at := strings.IndexAny(line, "\"'"); at >= 0 {
 		end := strings.LastIndexByte(line, line[at])
 		if end == at {
-			return nil, &Error{r.line, "a quotation mark without an end"}
+			return nil, &Error{r.line, "unterminated quotation mark"}
 		}
 		line = line[at+1 : end]
 	} else {

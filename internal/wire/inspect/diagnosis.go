@@ -107,15 +107,15 @@ func (c *Conversation) diagnose() (p wire.Problem, ok bool) {
 		p = c.invalidFilter()
 	case c.clientReason != "":
 		p = wire.Problem{Kind: "client-disconnect", Text: "the client sent a DISCONNECT: " + c.clientReason,
-			Advice: "the client has ended the connection itself: its log may have the reason"}
+			Advice: "the client closed the connection itself: its log may have the reason"}
 	case complete && c.stalled():
 		p = wire.Problem{Kind: "unfinished",
-			Advice: "the client computes the Remaining Length wrongly, or stops in the middle of the packet",
+			Advice: "the client miscalculates the Remaining Length, or stops in the middle of the packet",
 			Text: fmt.Sprintf("the client announced a %v of %s, but sent only %s", c.lastType, bytesOf(c.lastSize),
 				grouped(c.lastSize-c.Unfinished))}
 	case c.disconnectCode == packet.KeepAliveTimeout || (!c.disconnectCode.Failed() && droppedForSilence):
-		p = wire.Problem{Kind: "keep-alive", Text: "the client broke its keep alive, and the server closed the connection",
-			Advice: "the client must send a packet in each interval: does its program block or sleep, or does the network lose packets?"}
+		p = wire.Problem{Kind: "keep-alive", Text: "the client exceeded its keep-alive interval, and the server closed the connection",
+			Advice: "the client must send a packet in each interval: is it blocking or sleeping, or is the network losing packets?"}
 	case c.disconnectCode.Failed():
 		p = wire.Problem{Kind: "disconnect", Text: "the server sent a DISCONNECT: " + c.serverReason, Advice: readLog}
 		if c.limit > 0 && c.largest > c.limit {
@@ -128,11 +128,11 @@ func (c *Conversation) diagnose() (p wire.Problem, ok bool) {
 	case c.open[exchangeKey{true, 0, packet.CONNECT}] != nil && c.ServerPackets.Packets == 0:
 		p = c.unansweredConnect()
 	case dropped && silent < promptly && (c.lastType == packet.PUBLISH || c.lastType == packet.SUBSCRIBE):
-		p = wire.Problem{Kind: "closed", Text: "the server closed the connection right after a " + c.lastType.String() + " of the client",
-			Advice: "a guess: a rule forbids the topic, the packet breaks a limit, or the server crashed or was restarted; " + readLog}
+		p = wire.Problem{Kind: "closed", Text: "the server closed the connection right after a " + c.lastType.String() + " from the client",
+			Advice: "a guess: a rule forbids the topic, the packet exceeds a limit, or the server crashed or was restarted; " + readLog}
 	case c.EndedByClient && !c.left && c.open[exchangeKey{true, 0, packet.PINGREQ}] != nil && silent > promptly:
 		p = wire.Problem{Kind: "no-pingresp", Text: "a PINGREQ got no answer, and " + c.Ending(),
-			Advice: "the server is overloaded, or a router has forgotten the connection: try a shorter keep alive"}
+			Advice: "the server is overloaded, or a router dropped the connection: try a shorter keep-alive interval"}
 	}
 	if p.Kind == "" && c.filter != "" { // the connection has gone on without that subscription
 		p = c.invalidFilter()
@@ -140,7 +140,7 @@ func (c *Conversation) diagnose() (p wire.Problem, ok bool) {
 	return p, p.Kind != ""
 }
 
-const readLog = "the log of the server may have the reason"
+const readLog = "the server's log may have the reason"
 
 // stalled reports whether the client left its last packet unfinished, although it had the time to send it.
 func (c *Conversation) stalled() bool {
@@ -170,14 +170,14 @@ func (c *Conversation) replaced() bool {
 func (c *Conversation) takeover() wire.Problem {
 	if c.successor != nil && origin(c.successor.Conversation) != origin(c.Conversation) {
 		if origin(c.successor.Conversation) == c.tookFrom {
-			return wire.Problem{Kind: "taken-over", Text: "a connection from another address took the client identifier back",
-				Advice: "a guess: two devices with one identifier throw each other out; give each its own"}
+			return wire.Problem{Kind: "taken-over", Text: "a connection from another address took the client ID back",
+				Advice: "a guess: two devices with the same client ID keep disconnecting each other; give each a unique ID"}
 		}
-		return wire.Problem{Kind: "taken-over", Text: "a connection from another address took over the client identifier",
-			Advice: "one device has changed its address, as phones do, or two devices have one identifier"}
+		return wire.Problem{Kind: "taken-over", Text: "a connection from another address took over the client ID",
+			Advice: "one device has changed its address, as phones do, or two devices share a client ID"}
 	}
-	return wire.Problem{Kind: "taken-over", Text: "another connection took over the client identifier",
-		Advice: "two programs use one identifier, or the client restarts or loses its network without closing the connection"}
+	return wire.Problem{Kind: "taken-over", Text: "another connection took over the client ID",
+		Advice: "two clients share a client ID, or the client restarts or loses its network without closing the connection"}
 }
 
 func (c *Conversation) unansweredConnect() wire.Problem {
@@ -185,15 +185,15 @@ func (c *Conversation) unansweredConnect() wire.Problem {
 	switch {
 	case c.left:
 		p.Text = "the client sent a DISCONNECT before the CONNACK"
-		p.Advice = "its program must wait for the CONNACK, or wait longer"
+		p.Advice = "the client must wait for the CONNACK, or wait longer"
 	case c.Closing.IsZero() && c.Closed.Sub(c.First) < promptly:
 		p.Text = "the capture ends before the CONNACK"
 		p.Limit = true
 	case c.Server.Port() == 8883 && c.Decrypted.IsZero():
-		p.Advice = "a guess: port 8883 expects TLS; switch it on in the client, or use port 1883"
+		p.Advice = "a guess: port 8883 expects TLS; enable it in the client, or use port 1883"
 	case c.EndedByServer():
 		p.Advice = "a guess: " + c.WhySilent() +
-			"; or the port expects TLS, WebSocket, a PROXY header or another version of MQTT; " + readLog
+			"; or the port expects TLS, WebSocket, a PROXY header or another MQTT version; " + readLog
 	default:
 		p.Advice = c.WhySilent() + ", its authentication is slow, or the port serves another protocol; " + readLog
 	}
@@ -203,11 +203,11 @@ func (c *Conversation) unansweredConnect() wire.Problem {
 func refusalAdvice(r packet.Reason) string {
 	switch r {
 	case packet.BadUserNameOrPassword, packet.NotAuthorized:
-		return "check user name, password or token, and that the user may connect with this client identifier"
+		return "check user name, password or token, and that the user may connect with this client ID"
 	case packet.UnsupportedProtocolVersion:
-		return "choose another version of MQTT in the client"
+		return "choose another MQTT version in the client"
 	case packet.ClientIdentifierNotValid:
-		return "use a client identifier of 1 to 23 letters and digits"
+		return "use a client ID of 1 to 23 letters and digits"
 	}
 	return readLog
 }

@@ -67,7 +67,7 @@ func (c *Conversation) endsAfter(at time.Time) bool {
 func (c *Conversation) malformedPacket() wire.Problem {
 	m := &c.malformed
 	p := wire.Problem{
-		Kind: "malformed", Text: fmt.Sprintf("%s after a malformed packet of the %s: %s", c.ending(), wire.Side(m.fromClient), m.fault),
+		Kind: "malformed", Text: fmt.Sprintf("%s after a malformed packet from the %s: %s", c.ending(), wire.Side(m.fromClient), m.fault),
 		Advice: "correct the " + wire.Side(m.fromClient) + "; -v shows the packet",
 	}
 	if m.kind != packet.CONNECT {

@@ -89,7 +89,7 @@ func TestSummary(t *testing.T) {
     without an answer since 12:00:00.022000: -> PUBLISH m8 "b"
     without an answer since 12:00:20.027000: -> PINGREQ
     without an answer since 12:00:20.028000: -> PINGREQ
-    keep alive is 10 s, but nothing came from the client for 20 s from 12:00:00.022000 on
+    keep alive is 10 s, but the client sent nothing for 20 s starting at 12:00:00.022000
 `
 	if text != want {
 		t.Errorf("got\n%s\nwant\n%s", text, want)

@@ -176,7 +176,7 @@ func (r *Reconnects) add(key clientKey, c *Conversation) int {
 func (x *Reconnecting) compare(c *Conversation) {
 	if c.encrypted() && c.Failed() == nil {
 		x.Encrypted = true
-		x.Advice = "`myelin ctl client trouble` names the clients that connect to a Myelin broker again and again, and why"
+		x.Advice = "`myelin ctl client trouble` shows which clients keep reconnecting to a Myelin broker, and why"
 	}
 	if c.lastLarge.size == 0 || !c.EndedByClient || c.left {
 		return
@@ -187,7 +187,7 @@ func (x *Reconnecting) compare(c *Conversation) {
 	}
 	x.repeats++
 	if x.repeats == minReconnects {
-		x.Advice = fmt.Sprintf("a guess: the client ends after a PUBLISH of %s to %q, which its buffer cannot hold; "+
+		x.Advice = fmt.Sprintf("a guess: the client disconnects after a PUBLISH of %s to %q, which its buffer cannot hold; "+
 			"enlarge the buffer, or delete the message if it is retained", bytesOf(x.fatal.size), x.fatal.topic)
 	}
 }
@@ -208,7 +208,7 @@ func (c *Conversation) outcome() wire.Problem {
 		return *c.Failed()
 	case c.left:
 		return wire.Problem{Kind: "left", Text: "the client sent a DISCONNECT",
-			Advice: "its program ends the connection itself; neither the server nor the network does"}
+			Advice: "the client closes the connection itself; the server and the network are not the cause"}
 	case c.encrypted():
 		return wire.Problem{Kind: "unknown", Text: c.Ending()}
 	case c.ClientPackets.Packets == 0 && len(c.Problems) > 0:
@@ -237,15 +237,15 @@ func (r *Reconnects) Text() string {
 		if x.Client != "" {
 			who = show.Clean(x.Client) + " from " + who
 		}
-		title := "connects again and again"
+		title := "reconnects repeatedly"
 		if x.Encrypted {
-			title = "one client or several, as TLS hides their identifiers"
+			title = "one client or several, as TLS hides their client IDs"
 		}
 		fmt.Fprintf(&b, "\n%s: %s, %s times, every %s on average\n",
 			title, who, grouped(x.Connections), short(x.Last.Sub(x.First)/time.Duration(x.Connections-1)))
 		if len(x.Identifiers) > 1 {
 			fmt.Fprintf(&b, "    with changing identifiers, such as %s\n", show.Clean(strings.Join(x.Identifiers, ", ")))
-			b.WriteString("        hint: one client chooses a new identifier each time, or several clients have this address\n")
+			b.WriteString("        hint: one client chooses a new client ID each time, or several clients have this address\n")
 		}
 		x.Endings.write(&b)
 		if x.Advice != "" {

@@ -198,7 +198,7 @@ func (c *Conversation) Text() string {
 	}
 	c.writeExchanges(line)
 	for _, s := range c.Silences {
-		line("keep alive is %s, but nothing came from the client for %s from %s on",
+		line("keep alive is %s, but the client sent nothing for %s starting at %s",
 			short(c.KeepAlive), short(s.For), s.From.Format(clockLayout))
 	}
 	if c.MoreSilences > 0 {

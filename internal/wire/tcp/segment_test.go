@@ -106,19 +106,19 @@ func TestSkipped(t *testing.T) {
 		"the link type 148 (for private":  record(capture.PPI, h("0000 0800 94000000"), packet),
 		"the link type 4000 is":           record(4000, packet),
 		"Wi-Fi is encrypted":              record(capture.WiFi, wifiFrame("0841", 1, 1), packet),
-		"fragments of Wi-Fi":              record(capture.WiFi, wifiFrame("0805", 1, 1), snap(packet)),
-		"the checksum of Wi-Fi":           record(capture.Radiotap, h("0000 0900 02000000 40"), wifiFrame("0801", 1, 1), snap(packet)),
+		"Wi-Fi fragments":                 record(capture.WiFi, wifiFrame("0805", 1, 1), snap(packet)),
+		"the Wi-Fi checksum":              record(capture.Radiotap, h("0000 0900 02000000 40"), wifiFrame("0801", 1, 1), snap(packet)),
 		"a tunnel is encrypted":           record(capture.Raw, ip4(0, protoESP, packet)),
 		"a tunnel is encrypted (IPsec, W": record(capture.Raw, udp(portWireGuard, h("04000000"), packet)),
 		"PPP is compressed":               record(capture.PPP, h("ff03 00fd"), packet),
-		"fragments of IP":                 record(capture.Raw, ip4(0x2000, protoTCP, packet)),
+		"IP fragments":                    record(capture.Raw, ip4(0x2000, protoTCP, packet)),
 		"a header is malformed":           record(capture.Raw, ip4(0, protoTCP, h("0102"))),
 		"more than 16 headers":            record(capture.Raw, nested),
 		"more than 16 headers are":        record(capture.Ethernet, macs, tagged),
 		"the EtherType 0x88B5":            record(capture.Ethernet, macs, h("88b5"), packet),
 		"the IP protocol 253":             record(capture.Raw, ip4(0, 253, packet)),
 		"the PPP protocol 0x003D":         record(capture.PPP, h("003d"), packet),
-		"the encapsulation 2 of TZSP":     record(capture.Raw, udp(portTZSP, h("0100 0002 01"), packet)),
+		"the TZSP encapsulation 2":        record(capture.Raw, udp(portTZSP, h("0100 0002 01"), packet)),
 	} {
 		var d Decoder
 		found := d.Decode(r)

@@ -44,7 +44,7 @@ const (
 // harmless reports whether the frame can be skipped without losing any data of a TCP connection.
 func (s skip) harmless() bool { return s == decoded || s.reason >= repeatedWiFi }
 
-const elsewhere = "capture on the machine of the broker, such as with `tcpdump -i any -w FILE`"
+const elsewhere = "capture on the broker's machine, for example with `tcpdump -i any -w FILE`"
 
 // explain returns the reason in words, and what to do about it.
 func (s skip) explain() (why, advice string) {
@@ -52,19 +52,19 @@ func (s skip) explain() (why, advice string) {
 	case unknownLink:
 		return fmt.Sprintf("the link type %v is not supported", capture.LinkType(s.number)), elsewhere
 	case encryptedWiFi:
-		return "Wi-Fi is encrypted", "decrypt the capture with airdecap-ng and the password of the network, or " + elsewhere
+		return "Wi-Fi is encrypted", "decrypt the capture with airdecap-ng and the network's password, or " + elsewhere
 	case encryptedTunnel:
 		return "a tunnel is encrypted (IPsec, WireGuard or MACsec)", "capture on the interface inside the tunnel"
 	case compressedPPP:
-		return "PPP is compressed or encrypted", "capture on the interface of PPP, or give pppd the options novj and noccp"
+		return "PPP is compressed or encrypted", "capture on the PPP interface, or give pppd the options novj and noccp"
 	case cut:
-		return "the snap length cut them off before the payload of TCP", "capture whole frames, such as with `tcpdump -s 0`"
+		return "the snap length truncated them before the TCP payload", "capture whole frames, such as with `tcpdump -s 0`"
 	case fragmentedWiFi:
-		return "fragments of Wi-Fi are not joined", elsewhere
+		return "Wi-Fi fragments are not reassembled", elsewhere
 	case lostFragments:
-		return "fragments of IP lack their other parts", "capture by host, because a filter for a port misses fragments"
+		return "IP fragments are incomplete", "capture by host, because a port filter misses fragments"
 	case damagedWiFi:
-		return "the checksum of Wi-Fi is wrong", "capture closer to the device"
+		return "the Wi-Fi checksum is wrong", "capture closer to the device"
 	case malformed:
 		return "a header is malformed", ""
 	case tooDeep:
@@ -76,7 +76,7 @@ func (s skip) explain() (why, advice string) {
 	case unknownPPP:
 		return fmt.Sprintf("the PPP protocol 0x%04X is not supported", s.number), ""
 	case unknownTZSP:
-		return fmt.Sprintf("the encapsulation %d of TZSP is not supported", s.number), ""
+		return fmt.Sprintf("the TZSP encapsulation %d is not supported", s.number), ""
 	case unknownOthers:
 		return "further types or protocols are not supported", ""
 	case repeatedWiFi:
