@@ -35,8 +35,8 @@ func explainCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "explain --policy FILE [flags] publish|subscribe TOPIC",
 		Short: "Explain why the ACL allows or denies an action",
-		Long: "Print the decision, the rule that makes it, and why earlier rules do not match.\n" +
-			"Exit code 0: allowed; 1: denied; 2: the question or the file is invalid.",
+		Long: "Print the decision, the deciding rule, and why earlier rules do not match.\n" +
+			"Exit code 0: allowed; 1: denied; 2: invalid arguments or file.",
 		Example: "  myelin acl explain --policy rules.yaml -u ada -i c1 subscribe 'sensors/#'",
 		RunE: func(c *cobra.Command, args []string) error {
 			hasActionAndTopic := len(args) == 2 && (args[0] == "publish" || args[0] == "subscribe")
@@ -70,13 +70,13 @@ func explainCommand() *cobra.Command {
 	}
 	f := c.Flags()
 	f.StringVar(&policy, "policy", "", "ACL `file`")
-	f.StringVar(&format, "format", acl.Auto, "its format: auto, yaml or mosquitto")
-	f.StringVarP(&q.User, "user", "u", "", "user `name`; none: a client without one")
+	f.StringVar(&format, "format", acl.Auto, "file format: auto, yaml or mosquitto")
+	f.StringVarP(&q.User, "user", "u", "", "user `name`; omit for an anonymous client")
 	f.StringVarP(&q.Client, "client", "i", "", "client `identifier`")
 	f.StringVar(&q.Address, "address", "", "`address` of the client, for conditions")
 	f.StringVar(&q.Listener, "listener", "", "`URL` of the listener, for conditions; tls:// and wss:// are encrypted")
 	f.IntVarP(&qos, "qos", "q", 0, "quality of service")
-	f.BoolVarP(&q.Retain, "retain", "r", false, "a retained message")
+	f.BoolVarP(&q.Retain, "retain", "r", false, "check a retained message")
 	f.BoolVar(&asJSON, "json", false, "print JSON")
 	return c
 }

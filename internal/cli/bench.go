@@ -25,11 +25,11 @@ func benchCommand(p Process) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "bench [LOAD]",
 		Short: "Benchmark a broker and detect lost messages",
-		Long: "Put load on a broker, measure throughput and latency, and find lost, repeated and reordered messages.\n\n" +
+		Long: "Generate load on a broker, measure throughput and latency, and detect lost, duplicate and reordered messages.\n\n" +
 			"The load is connect, publish, subscribe, p2p (the default), fan-out, fan-in, shared, idle, offline or request.\n" +
 			"Without --rate each publisher keeps --window messages in flight. With --rate messages are sent on schedule, and\n" +
-			"latency counts from the scheduled time, so that waiting is included.\n\n" +
-			"Exit code 1: a message of QoS 1 or 2 was lost, or one of QoS 2 came twice.",
+			"latency counts from the scheduled time, so it includes any delay in sending.\n\n" +
+			"Exit code 1: a QoS 1 or 2 message was lost, or a QoS 2 message arrived twice.",
 		Example: "  myelin bench p2p -n 100 -q 1 --count 100000\n" +
 			"  myelin bench fan-out --subscribers 500 -s 64 --count 500\n" +
 			"  myelin bench p2p -n 100 --rate 10000 --duration 1s --hgrm latency.hgrm --csv seconds.csv\n" +
@@ -51,7 +51,7 @@ func benchCommand(p Process) *cobra.Command {
 		}, k.Name, k.Short, k.Doc)
 	}
 	g.File(&x.scenario, "scenario", "f", "YAML `file` with these settings for one or several loads; flags override it")
-	g.File(&x.scenario, "file", "", "the same as --scenario") // as `probe` calls it
+	g.File(&x.scenario, "file", "", "alias for --scenario") // as `probe` calls it
 	alias := c.Flags().Lookup("file")
 	alias.Hidden = true
 	g.annotate(alias, annotTyped, "true")
@@ -59,15 +59,15 @@ func benchCommand(p Process) *cobra.Command {
 	g = NewGroup(c, "Comparison and broker resource usage")
 	g.Text(&x.compare, "compare", "", "`URL` of a second broker to compare with; prints ratios and their range")
 	x.rounds = 1
-	Number(g, &x.rounds, 1, 1000, "rounds", "", "number of runs of each load on each broker")
+	Number(g, &x.rounds, 1, 1000, "rounds", "", "number of runs per load and broker")
 	Number(g, &x.pid, 1, 1<<30, "broker-pid", "",
-		"process of the broker on this machine: adds its CPU time for each message and its memory (Linux)")
-	Number(g, &x.comparePID, 1, 1<<30, "compare-pid", "", "the same for the second broker")
+		"process ID of a local broker, to report its memory and CPU time per message (Linux)")
+	Number(g, &x.comparePID, 1, 1<<30, "compare-pid", "", "process ID of the second broker")
 	g = NewGroup(c, "Output")
-	g.File(&x.json, "json", "", "write the results as JSON to the `file`; -: to standard output, and the summary to standard error")
-	g.File(&x.csv, "csv", "", "write a line for each second to the `file`, or - as with --json")
-	g.File(&x.hgrm, "hgrm", "", "write the latency distribution to the `file`, in the format of HdrHistogram's tools; - as with --json")
-	g.Toggle(&x.progress, "progress", "", "print a line per second on standard error, also if it is not a terminal")
+	g.File(&x.json, "json", "", "write JSON results to `file`; - writes them to standard output and the summary to standard error")
+	g.File(&x.csv, "csv", "", "write one line per second to `file`; - works as with --json")
+	g.File(&x.hgrm, "hgrm", "", "write the latency distribution to `file` in HdrHistogram format; - works as with --json")
+	g.Toggle(&x.progress, "progress", "", "print a line per second on standard error, even if it is not a terminal")
 	newClient(c, p, x.run)
 	for _, n := range flagsSetByLoad() {
 		c.Flags().Lookup(n).Hidden = true
@@ -87,7 +87,7 @@ func flagsSetByLoad() []string {
 func oneLoad(c *cobra.Command, args []string) error {
 	for _, n := range flagsSetByLoad() {
 		if f := c.Flags().Lookup(n); f.Changed {
-			return misuse("`myelin bench --help` lists the flags", "%s: the loads set it themselves", Dashed(f))
+			return misuse("`myelin bench --help` lists the flags", "%s: this option is set by each load", Dashed(f))
 		}
 	}
 	if len(args) <= 1 {
@@ -207,7 +207,7 @@ func (x *benchmark) brokers() ([]load.Target, error) {
 	}
 	if x.compare == "" {
 		if x.comparePID != 0 {
-			return nil, misuse("name the second broker with --compare", "--compare-pid without --compare")
+			return nil, misuse("specify the second broker with --compare", "--compare-pid without --compare")
 		}
 		return []load.Target{a}, nil
 	}
@@ -217,7 +217,7 @@ func (x *benchmark) brokers() ([]load.Target, error) {
 		return nil, misuse("for example mqtt://localhost:1884", "--compare: %v", err)
 	}
 	if u.HasPassword {
-		return nil, misuse("leave it out; both brokers get the user name and password of the other flags",
+		return nil, misuse("remove it; both brokers use the user name and password from the other flags",
 			"--compare: a password cannot be given on the command line")
 	}
 	b := load.Target{Options: o, Dial: load.Dial}
@@ -237,7 +237,7 @@ func meter(flag string, pid int) (load.Meter, error) {
 	}
 	m, err := load.ProcessMeter(pid)
 	if err != nil {
-		return nil, misuse("leave it out, or give the number of the broker's process on this machine", "--%s: %v", flag, err)
+		return nil, misuse("omit the flag, or specify the process ID of a broker on this machine", "--%s: %v", flag, err)
 	}
 	return m, nil
 }
@@ -266,8 +266,8 @@ func (x *benchmark) loads(ctx context.Context, plans []load.Plan) (failure error
 				if err != nil && failure == nil {
 					failure = fmt.Errorf("%s: %w", p.Name, err)
 					if r.Err == nil && r.Faults.Lost > 0 {
-						failure = withHint(failure, "the broker's log may say why; its queue for one client may be shorter than the "+
-							"window, or than what waits offline")
+						failure = withHint(failure, "check the broker's log; its per-client queue may be smaller than the window or the "+
+							"offline backlog")
 					}
 				}
 			}

@@ -100,8 +100,8 @@ func TestBenchLost(t *testing.T) {
 		says string
 	}{
 		"0": {0, ""},
-		"1": {1, "myelin: error: p2p: 1 messages of QoS 1 were lost\n"},
-		"2": {1, "myelin: error: p2p: 1 messages of QoS 2 were lost\n"},
+		"1": {1, "myelin: error: p2p: 1 QoS 1 messages were lost\n"},
+		"2": {1, "myelin: error: p2p: 1 QoS 2 messages were lost\n"},
 	} {
 		d := newDropper(t, upstream, 700)
 		name := filepath.Join(t.TempDir(), "out.json")

@@ -27,13 +27,13 @@ func serverCheckCommand(p Process) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "check [URL]",
 		Short: "Test a broker's features and its conformance to the MQTT standard",
-		Long: "Test what an MQTT server supports, from protocol versions to the longest topic, and whether it does what the\n" +
-			"standard and its own CONNACK promise. Each check uses its own sessions and topics, and removes them afterwards. So\n" +
-			"it can run against a server that is in use.\n\n" +
-			"The result of a check is kept, broken (a promise is not kept), absent (the server says that it does not support an\n" +
-			"optional feature), unknown (for example because access is denied) or skipped (it does not apply). Exit code 1:\n" +
-			"something is broken. `myelin check --list` lists all checks.\n\n" +
-			"Flags that a check has to choose itself, such as -i and -k, are refused.",
+		Long: "Test which features and limits an MQTT server supports, from protocol versions to maximum topic length, and whether\n" +
+			"it behaves as the standard and its own CONNACK promise. Each check uses its own sessions and topics and removes them\n" +
+			"afterwards, so you can run it against a server that is in use.\n\n" +
+			"Each result is kept, broken (the server breaks a promise), absent (the server reports that it does not support an\n" +
+			"optional feature), unknown (for example, access is denied) or skipped (not applicable). Exit code 1:\n" +
+			"a check is broken. `myelin check --list` lists all checks.\n\n" +
+			"Flags that the checks set themselves, such as -i and -k, are rejected.",
 		Example: "  myelin check mqtt://localhost:1883\n" +
 			"  myelin check mqtts://broker.example:8883 --cafile ca.pem -u kitchen --password-file password\n" +
 			"  myelin check ws://localhost:8083/mqtt --only sessions --only will\n" +
@@ -46,16 +46,16 @@ func serverCheckCommand(p Process) *cobra.Command {
 	g.Toggle(&x.list, "list", "", "list the checks without running them")
 	List(g, &x.only, "NAME", AnyText, "only", "", "run only this check or group; can be repeated")
 	List(g, &x.skip, "NAME", AnyText, "skip", "", "skip this check or group; can be repeated")
-	g.Text(&x.prefix, "prefix", "", "prefix of all topics (default: myelin-check/ and a random part)")
-	Number(g, &x.maxPayload, 1, packet.MaxRemaining/2, "max-payload", "", "longest payload to try, in bytes")
-	Number(g, &x.parallel, 1, 64, "parallel", "", "simultaneous checks, except those that measure time")
+	g.Text(&x.prefix, "prefix", "", "prefix for all topics (default: myelin-check/ plus a random suffix)")
+	Number(g, &x.maxPayload, 1, packet.MaxRemaining/2, "max-payload", "", "largest payload to try, in bytes")
+	Number(g, &x.parallel, 1, 64, "parallel", "", "number of concurrent checks, except for timing checks")
 	g.Toggle(&x.packets, "packets", "", "show the packets that led to each broken promise; --json always includes them")
-	g.Toggle(&x.json, "json", "", "print one line of JSON for each check, and one for the summary")
-	g.Seconds(&x.timeout, "timeout", "W", "longest time for one check")
-	g.Seconds(&x.patience, "patience", "", "longest wait for an answer of the server")
-	g.Seconds(&x.quiet, "quiet", "", "how long to listen for packets that must not come")
+	g.Toggle(&x.json, "json", "", "print one JSON line per check, and one for the summary")
+	g.Seconds(&x.timeout, "timeout", "W", "timeout for each check")
+	g.Seconds(&x.patience, "patience", "", "timeout for each server response")
+	g.Seconds(&x.quiet, "quiet", "", "how long to wait to confirm that a packet is not sent")
 	x.clientFlags = newClient(c, p, x.run)
-	HideForeign(c, "the checks set it themselves", "id", "keepalive", "connect-user-property")
+	HideForeign(c, "this option is set by each check", "id", "keepalive", "connect-user-property")
 	return c
 }
 
@@ -75,7 +75,7 @@ func HideForeign(c *cobra.Command, why string, more ...string) {
 			case foreign(f.Name):
 				return misuse(fmt.Sprintf("`%s --help` lists the flags", c.CommandPath()), "%s: %s", Dashed(f), why)
 			case len(args) > 0 && slices.Contains([]string{"url", "host", "port", "unix", "ws"}, f.Name):
-				return misuse(oneServer(c), "%s and the argument %s both name the server", Dashed(f), args[0])
+				return misuse(oneServer(c), "%s and the argument %s both specify the server", Dashed(f), args[0])
 			}
 		}
 		return nil
@@ -84,7 +84,7 @@ func HideForeign(c *cobra.Command, why string, more ...string) {
 
 // oneServer returns the hint for a command line that does not name exactly one server.
 func oneServer(c *cobra.Command) string {
-	return fmt.Sprintf("such as `%s mqtt://localhost:1883`", c.CommandPath())
+	return fmt.Sprintf("for example `%s mqtt://localhost:1883`", c.CommandPath())
 }
 
 // checker is one run of `myelin check`.
@@ -153,7 +153,7 @@ func (x *checker) options() (checks.Options, error) {
 		return checks.Options{}, err
 	}
 	if x.prefix != "" && (strings.ContainsAny(x.prefix, "+#\x00") || len(x.prefix) > 1000 || !utf8.ValidString(x.prefix)) {
-		return checks.Options{}, misuse("for example --prefix test/check/", "--prefix: %q is not a valid beginning of a topic", x.prefix)
+		return checks.Options{}, misuse("for example --prefix test/check/", "--prefix: %q is not a valid topic prefix", x.prefix)
 	}
 	if x.prefix != "" && !strings.HasSuffix(x.prefix, "/") {
 		x.prefix += "/"
@@ -191,7 +191,7 @@ func (x *checker) failure(err error) error {
 		return &client.ReasonError{Packet: packet.CONNACK, Code: refused.Code, Reason: refused.Reason}
 	}
 	if code, _ := classify(err); code == exitFailure {
-		return withCode(exitProtocol, err, "check that an MQTT server is behind this address and port")
+		return withCode(exitProtocol, err, "check that an MQTT server is listening on this address and port")
 	}
 	return err
 }

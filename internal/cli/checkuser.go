@@ -18,7 +18,7 @@ func lookupUser(name string) (*user.User, error) {
 		return u, nil
 	}
 	if _, errNumber := strconv.ParseUint(name, 10, 32); errNumber != nil {
-		return nil, Usage(fmt.Sprintf("--user: %v", err), "use the name or number of a user of this machine")
+		return nil, Usage(fmt.Sprintf("--user: %v", err), "specify the name or ID of a local user")
 	}
 	if u, err := user.LookupId(name); err == nil {
 		return u, nil

@@ -35,7 +35,7 @@ func runAs(c *cobra.Command, p Process, name string) (done bool, err error) {
 		return false, err
 	}
 	if os.Geteuid() != 0 {
-		return false, Usage("only root can check as another user", "put `sudo` before the command")
+		return false, Usage("only root can check as another user", "run the command with `sudo`")
 	}
 	groups, _ := u.GroupIds() // without an entry in the system there are none
 	ids := make([]uint32, 0, 2+len(groups))
@@ -48,7 +48,7 @@ func runAs(c *cobra.Command, p Process, name string) (done bool, err error) {
 	}
 	self, err := os.Executable()
 	if err != nil {
-		return false, fmt.Errorf("find this program: %w", err)
+		return false, fmt.Errorf("locate the executable: %w", err)
 	}
 	if runtime.GOOS == "linux" {
 		self = "/proc/self/exe" // works even if the user may not enter the program's folder

@@ -167,11 +167,11 @@ func Usage(what, hint string) error {
 func rootCommand(p Process) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "myelin",
-		Short: "An MQTT broker, and clients",
-		Long:  "Myelin is an MQTT broker with clients and a monitor. The broker speaks MQTT 3.1, 3.1.1 and 5.0.",
-		Example: "  myelin serve --init          # a broker for your network, and a link to its web UI\n" +
-			"  myelin ctl user add lamp     # the settings for a device\n" +
-			"  myelin ctl sub -t '#' -v     # its messages",
+		Short: "An MQTT broker and client tools",
+		Long:  "Myelin is an MQTT broker with client tools and a monitor. The broker supports MQTT 3.1, 3.1.1 and 5.0.",
+		Example: "  myelin serve --init          # start a broker for your network and print a web UI link\n" +
+			"  myelin ctl user add lamp     # create a login for a device\n" +
+			"  myelin ctl sub -t '#' -v     # watch its messages",
 		SilenceErrors: true,
 		SilenceUsage:  true,
 	}
@@ -257,14 +257,14 @@ func OneArgument(what, hint string) cobra.PositionalArgs {
 		if len(args) == 1 {
 			return nil
 		}
-		return Usage(c.CommandPath()+" needs one argument, "+what, cmp.Or(hint, fmt.Sprintf("`%s --help` shows how", c.CommandPath())))
+		return Usage(c.CommandPath()+" needs one argument, "+what, cmp.Or(hint, fmt.Sprintf("`%s --help` shows usage", c.CommandPath())))
 	}
 }
 
 // WantArgs returns a validator that requires the number of arguments to be in the range [least, most].
 func WantArgs(least, most int) cobra.PositionalArgs {
 	return func(c *cobra.Command, args []string) error {
-		hint := fmt.Sprintf("write `%s %s`", c.Parent().CommandPath(), c.Use)
+		hint := fmt.Sprintf("use `%s %s`", c.Parent().CommandPath(), c.Use)
 		if most == 0 && c.Example != "" { // the argument probably belongs to a flag
 			example, _, _ := strings.Cut(strings.TrimSpace(c.Example), "\n")
 			hint = fmt.Sprintf("for example `%s`; --help lists the flags", example)

@@ -63,13 +63,13 @@ func (t Tester) Options(verb string) (client.Options, error) {
 	t.flags.urls = t.URLs
 	o, err := t.flags.options()
 	if o.Auth != nil {
-		t.flags.warn("this command does not support --scram, and logs in without a password")
+		t.flags.warn("this command does not support --scram and logs in without a password")
 	}
 	if name := t.flags.urlTopic(); name != "" {
 		t.flags.warn("the topic %q in the URL has no effect on this command", name)
 	}
 	if err == nil && len(o.Servers) != 1 {
-		err = misuse(oneServer(t.flags.command), "one server can be %s at a time, got %d", verb, len(o.Servers))
+		err = misuse(oneServer(t.flags.command), "only one server can be %s at a time, got %d", verb, len(o.Servers))
 	}
 	return o, err
 }
@@ -162,9 +162,9 @@ func withConnectHint(err error) error {
 	var hint string
 	switch code {
 	case exitTimeout:
-		hint = "does an MQTT server listen there? --connect-timeout allows more time"
+		hint = "check that an MQTT server is listening there, or raise --connect-timeout"
 	case exitLost, exitProtocol:
-		hint = "does an MQTT server listen there, without TLS? -d shows how far it gets"
+		hint = "check that an MQTT server is listening there without TLS; -d shows each connection step"
 	default:
 		return err
 	}

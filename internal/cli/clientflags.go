@@ -88,65 +88,65 @@ func (f *clientFlags) register(c *cobra.Command) {
 	f.will.register(sharedGroup(c, "Last will (LWT), published when the connection breaks"))
 	g := sharedGroup(c, "MQTT 5 connection properties and limits")
 	o := &f.direct
-	Number(g, &o.ReceiveMaximum, 0, math.MaxUint16, "receive-maximum", "", "unacknowledged QoS 1 and 2 messages from the server; 0: 256")
+	Number(g, &o.ReceiveMaximum, 0, math.MaxUint16, "receive-maximum", "", "maximum incoming QoS 1 and 2 messages in flight; 0: 256")
 	Number(g, &o.MaxInflight, 0, math.MaxUint16, "max-inflight", "M",
-		"unacknowledged QoS 1 and 2 messages from this client; 0: 1024, or 20 with QoS 2 before MQTT 5")
-	Number(g, &o.MaxPacket, 0, packet.MaxSize, "maximum-packet-size", "", "largest accepted packet in bytes; 0: 16 MiB")
+		"maximum outgoing QoS 1 and 2 messages in flight; 0: 1024, or 20 with QoS 2 before MQTT 5")
+	Number(g, &o.MaxPacket, 0, packet.MaxSize, "maximum-packet-size", "", "maximum incoming packet size in bytes; 0: 16 MiB")
 	o.TopicAliasMaximum = 16
 	o.SendAliases = 16
-	Number(g, &o.TopicAliasMaximum, 0, math.MaxUint16, "topic-alias-maximum", "", "topic aliases that the server may use")
+	Number(g, &o.TopicAliasMaximum, 0, math.MaxUint16, "topic-alias-maximum", "", "number of topic aliases the server may use")
 	Number(g, &o.SendAliases, 0, math.MaxUint16, "topic-aliases", "",
-		"topic aliases that this client uses, of those that the server allows")
-	List(g, &o.User, "NAME=VALUE", parseUser, "connect-user-property", "", "user property of the CONNECT; can be repeated")
+		"number of topic aliases to use, up to the server's limit")
+	List(g, &o.User, "NAME=VALUE", parseUser, "connect-user-property", "", "CONNECT user property; can be repeated")
 	List(g, &f.properties, "command property value", parseProperty, "property", "D",
-		"a property in the syntax of Mosquitto's clients, such as -D publish content-type text/plain; can be repeated")
+		"set a property in Mosquitto syntax, such as -D publish content-type text/plain; can be repeated")
 	g = sharedGroup(c, "Other")
 	g.Toggle(&f.debug, "debug", "d", "print every packet and connection step on standard error")
 	g.File(&f.config, configFlag, "", "client configuration `file`, YAML (environment: MYELIN_CLIENT_CONFIG)")
 	// If cobra added --help, it would give it the letter of --host.
-	c.Flags().Bool("help", false, "this help; -h is the host")
+	c.Flags().Bool("help", false, "show this help; -h is the host")
 	g.annotate(c.Flags().Lookup("help"), annotGroup, g.title)
 }
 
 // registerKeys adds the flag for encrypted payloads, for commands that publish or subscribe.
 func (f *clientFlags) registerKeys(c *cobra.Command) {
 	g := NewGroup(c, "Encryption")
-	g.File(&f.keys, "keys", "", "`file` of this device from `myelin key`; its keys encrypt and decrypt payloads")
+	g.File(&f.keys, "keys", "", "device key `file` from `myelin key`, used to encrypt and decrypt payloads")
 	g.Text(&f.keysPrefix, "keys-prefix", "",
-		"`prefix` that a bridge puts in front of encrypted topics, such as site1/; or site1/=plant/ if it replaces plant/")
+		"`prefix` that a bridge adds to encrypted topics, such as site1/; or site1/=plant/ if it replaces plant/")
 }
 
 // registerMosquitto adds flags of Mosquitto's clients that change nothing here, because their effect is the default.
 func (f *clientFlags) registerMosquitto(c *cobra.Command) {
 	g := NewGroup(c, "Other")
-	g.Toggle(&f.quietly, "quiet", "", "print no errors or warnings, except about the command line")
-	g.Toggle(new(bool), "nodelay", "", "send small packets at once, which is always done").Hidden = true
+	g.Toggle(&f.quietly, "quiet", "", "suppress errors and warnings, except usage errors")
+	g.Toggle(new(bool), "nodelay", "", "disable Nagle's algorithm (always disabled)").Hidden = true
 	g.add(&value{kind: "pem", words: []string{"pem"}, set: func(s string) error {
 		if s != "pem" {
-			return Expected("pem, because keys in hardware are not supported", s)
+			return Expected("pem, because hardware keys are not supported", s)
 		}
 		return nil
-	}}, "keyform", "", "form of the private key").Hidden = true
+	}}, "keyform", "", "private key format").Hidden = true
 }
 
 func (f *clientFlags) registerServer(g FlagGroup) {
 	List(g, &f.urls, "URL", AnyText, "url", "L",
-		"server and topic: mqtt://host:port/topic, mqtts://, ws://host:port/path, wss:// or unix:///path; given "+
-			"several times, they are tried in this order")
+		"server and topic: mqtt://host:port/topic, mqtts://, ws://host:port/path, wss:// or unix:///path; repeat to try several servers "+
+			"in order")
 	f.host = "localhost"
-	g.Text(&f.host, "host", "h", "`host` name or address of the server; also with its port, such as localhost:1883")
-	Number(g, &f.port, 1, math.MaxUint16, "port", "p", "`port` of the server (default 1883, with TLS 8883)")
+	g.Text(&f.host, "host", "h", "server `host` name or address, optionally with a port, such as localhost:1883")
+	Number(g, &f.port, 1, math.MaxUint16, "port", "p", "server `port` (default 1883, or 8883 with TLS)")
 	g.File(&f.unix, "unix", "", "`path` of the server's Unix socket")
-	g.Text(&f.ws, "ws", "", "`path` for WebSocket, such as /mqtt, on --host and --port")
-	List(g, &f.header, "NAME:VALUE", parseHeader, "header", "", "header of the WebSocket request; can be repeated")
-	g.Text(&f.bind, "bind", "A", "`address` of this machine to connect from")
+	g.Text(&f.ws, "ws", "", "WebSocket `path`, such as /mqtt, on --host and --port")
+	List(g, &f.header, "NAME:VALUE", parseHeader, "header", "", "WebSocket request header; can be repeated")
+	g.Text(&f.bind, "bind", "A", "local `address` to connect from")
 	g.Toggle(&f.ipv4, "ipv4", "4", "use IPv4 only")
 	g.Toggle(&f.ipv6, "ipv6", "6", "use IPv6 only")
 	f.direct.ConnectTimeout = 10 * time.Second
-	g.Seconds(&f.direct.ConnectTimeout, "connect-timeout", "", "longest time for a connection, from the DNS lookup to the CONNACK")
-	g.Toggle(&f.reconnect, "reconnect", "", "connect again when the connection breaks, which myelin sub does anyway")
+	g.Seconds(&f.direct.ConnectTimeout, "connect-timeout", "", "connection timeout, from the DNS lookup to the CONNACK")
+	g.Toggle(&f.reconnect, "reconnect", "", "reconnect if the connection is lost (the default for myelin sub)")
 	g.Text(&f.proxy, "proxy", "",
-		"connect through this SOCKS5 `proxy`, which also looks up the server's name: socks5h://user:password@host:port")
+		"connect through this SOCKS5 `proxy`, which also resolves the host name: socks5h://user:password@host:port")
 	g.excludeEach("url", "host", "unix", "port", "ws")
 	g.excludeEach("unix", "host", "port", "ws")
 	g.Exclude("ipv4", "ipv6")
@@ -154,53 +154,53 @@ func (f *clientFlags) registerServer(g FlagGroup) {
 
 func (f *clientFlags) registerClient(g FlagGroup) {
 	g.Text(&f.direct.Username, "username", "u", "user `name`")
-	g.File(&f.passwordFile, "password-file", "", "`file` that holds the password; or set MYELIN_PASSWORD")
-	g.secret(&f.password, "password", "P", "`password`; --password-file and MYELIN_PASSWORD keep it out of the shell's history")
+	g.File(&f.passwordFile, "password-file", "", "`file` containing the password; or set MYELIN_PASSWORD")
+	g.secret(&f.password, "password", "P", "`password`; --password-file and MYELIN_PASSWORD keep it out of the shell history")
 	g.annotate(g.set.Lookup("password-file"), annotYields, "password", "pw")
 	g.Toggle(&f.scram, "scram", "", "log in with SCRAM-SHA-256, without sending the password (MQTT 5)")
-	g.secret(&f.password, "pw", "", "the same as --password").Hidden = true
-	g.Text(&f.direct.ClientID, "id", "i", "client `identifier` (default: the server assigns one)")
-	g.Text(&f.idPrefix, "id-prefix", "I", "client identifier is this `prefix` and the process's number")
+	g.secret(&f.password, "pw", "", "alias for --password").Hidden = true
+	g.Text(&f.direct.ClientID, "id", "i", "client `identifier` (default: assigned by the server)")
+	g.Text(&f.idPrefix, "id-prefix", "I", "use this `prefix` plus the process ID as the client ID")
 	g.Exclude("id", "id-prefix")
 	g.add(wordValue(&f.direct.Version, parseVersion, "5", "311", "31"), "protocol-version", "V",
-		"version of MQTT; also mqttv5, mqttv311 and mqttv31 (default: 5, or 311 if the server does not support 5)")
+		"MQTT version; also accepts mqttv5, mqttv311 and mqttv31 (default: 5, or 311 if the server does not support 5)")
 	f.direct.KeepAlive = time.Minute
-	g.add(secondsValue(&f.direct.KeepAlive, wholeSeconds(math.MaxUint16)), "keepalive", "k", "keep alive interval; 0: none")
-	g.Toggle(&f.keepSession, "disable-clean-session", "c", "continue the session on the server, and keep it there")
+	g.add(secondsValue(&f.direct.KeepAlive, wholeSeconds(math.MaxUint16)), "keepalive", "k", "keep-alive interval; 0 disables it")
+	g.Toggle(&f.keepSession, "disable-clean-session", "c", "use a persistent session (disable clean session)")
 	g.add(&value{kind: "seconds", set: parseInto(&f.direct.SessionExpiry, parseSessionExpiry)}, "session-expiry-interval", "x",
-		"how long the server keeps the session; -1: forever (default: 0, with -c -1)")
+		"how long the server keeps the session; -1: forever (default: 0, or -1 with -c)")
 }
 
 func (t *tlsFlags) register(g FlagGroup) {
-	g.Toggle(&t.on, "tls", "", "use TLS; the other flags here, port 8883 and mqtts:// imply it")
-	g.Toggle(&t.on, "tls-use-os-certs", "", "the same as --tls").Hidden = true
+	g.Toggle(&t.on, "tls", "", "use TLS; implied by the other TLS flags, port 8883 and mqtts://")
+	g.Toggle(&t.on, "tls-use-os-certs", "", "alias for --tls").Hidden = true
 	g.File(&t.caFile, "cafile", "", "PEM `file` with the CA certificates to trust, instead of the system's")
-	g.folder(&t.caPath, "capath", "", "`directory` of such files")
-	g.File(&t.Cert, "cert", "", "PEM `file` with this client's certificate")
-	g.File(&t.Key, "key", "", "PEM `file` with its key")
-	g.File(&t.PKCS12, "p12", "", "PKCS#12 `file` with both")
+	g.folder(&t.caPath, "capath", "", "`directory` of trusted CA certificate files")
+	g.File(&t.Cert, "cert", "", "PEM `file` with the client certificate")
+	g.File(&t.Key, "key", "", "PEM `file` with the client's private key")
+	g.File(&t.PKCS12, "p12", "", "PKCS#12 `file` with the client certificate and key")
 	g.File(&t.keyPasswordFile, "key-password-file", "",
-		"`file` that holds the password of the key or the PKCS#12 file; or set MYELIN_KEY_PASSWORD")
-	f := g.secret(&t.Password, "key-password", "", "refused: see --key-password-file")
+		"`file` containing the password for the key or PKCS#12 file; or set MYELIN_KEY_PASSWORD")
+	f := g.secret(&t.Password, "key-password", "", "not accepted; use --key-password-file")
 	f.Hidden = true
 	g.annotate(f, annotRefused, "true")
-	g.add(wordValue(&t.MinVersion, parseTLSVersion, "1.2", "1.3"), "tls-version", "", "minimum version of TLS; also tlsv1.2 and tlsv1.3")
+	g.add(wordValue(&t.MinVersion, parseTLSVersion, "1.2", "1.3"), "tls-version", "", "minimum TLS version; also tlsv1.2 and tlsv1.3")
 	g.Text(&t.Ciphers, "ciphers", "", "cipher `suites` for TLS 1.2 and older, in the syntax of `openssl ciphers`")
-	List(g, &t.ALPN, "protocol", AnyText, "tls-alpn", "", "application protocol to ask for; can be repeated")
-	g.Text(&t.ServerName, "server-name", "", "`name` that the server's certificate must have (default: the host)")
-	g.Toggle(&t.Insecure, "insecure", "", "trust any certificate, so that an attacker in between can read and change everything")
+	List(g, &t.ALPN, "protocol", AnyText, "tls-alpn", "", "ALPN protocol to request; can be repeated")
+	g.Text(&t.ServerName, "server-name", "", "`name` to verify in the server certificate (default: the host)")
+	g.Toggle(&t.Insecure, "insecure", "", "accept any certificate; a man-in-the-middle attacker can then read and modify all traffic")
 	g.File(&t.keylog, "tls-keylog", "",
-		"append the keys of TLS connections to this `file`, so that myelin inspect and Wireshark can decrypt them")
+		"append TLS session keys to this `file`, so that myelin inspect and Wireshark can decrypt the traffic")
 	g.excludeEach("p12", "cert", "key")
 }
 
 func (w *willFlags) register(g FlagGroup) {
-	g.Text(&w.message.Topic, "will-topic", "", "`topic` of the will")
+	g.Text(&w.message.Topic, "will-topic", "", "last will `topic`")
 	g.Text(&w.payload, "will-payload", "", "its payload")
-	Number(g, &w.message.QoS, 0, 2, "will-qos", "", "its quality of service")
+	Number(g, &w.message.QoS, 0, 2, "will-qos", "", "last will QoS")
 	g.Toggle(&w.message.Retain, "will-retain", "", "retain it")
 	g.add(secondsValue(&w.delay, wholeSeconds(math.MaxUint32)), "will-delay", "",
-		"how long the server waits for this client before it publishes the will")
+		"how long the server waits for a reconnect before publishing the will")
 	g.messageProperties(&w.message, "will-")
 }
 
@@ -217,7 +217,7 @@ func parseVersion(s string) (packet.Version, error) {
 func parseTLSVersion(s string) (string, error) {
 	v := strings.TrimPrefix(strings.ToLower(s), "tlsv")
 	if !slices.Contains([]string{"1.0", "1.1", "1.2", "1.3"}, v) {
-		return "", Expected("1.2, 1.3, or for old servers 1.0 or 1.1", s)
+		return "", Expected("1.2, 1.3, or 1.0 or 1.1 for old servers", s)
 	}
 	return v, nil
 }

@@ -32,7 +32,7 @@ func (f *clientFlags) options() (client.Options, error) {
 		o.ClientID = f.idPrefix + strconv.Itoa(os.Getpid())
 	}
 	if f.keepSession && o.ClientID == "" {
-		return o, misuse("name the client with -i", "-c needs a client identifier, by which the server knows the session")
+		return o, misuse("set a client ID with -i", "-c needs a client ID to identify the session")
 	}
 	if f.keepSession && !f.has("session-expiry-interval") {
 		o.SessionExpiry = -1
@@ -61,12 +61,12 @@ func (f *clientFlags) options() (client.Options, error) {
 func (f *clientFlags) setKeys(o *client.Options) (err error) {
 	if f.keys == "" {
 		if f.keysPrefix != "" {
-			return misuse("name the file with --keys", "--keys-prefix needs keys")
+			return misuse("specify the key file with --keys", "--keys-prefix needs keys")
 		}
 		return nil
 	}
 	if f.device, err = encryption.OpenDevice(f.keys); err != nil {
-		return misuse("`myelin key --help` says how to create the file", "--keys: %v", err)
+		return misuse("`myelin key --help` explains how to create the file", "--keys: %v", err)
 	}
 	prefix, original, _ := strings.Cut(f.keysPrefix, "=")
 	f.device.SetBridge(prefix, original)
@@ -82,7 +82,7 @@ func (f *clientFlags) checkKey(topic string) error {
 	if f.device == nil || f.device.Encrypts(topic) {
 		return nil
 	}
-	return misuse("leave out --keys to publish it unencrypted", "--keys: %s has no key for %q", f.keys, topic)
+	return misuse("omit --keys to publish it unencrypted", "--keys: %s has no key for %q", f.keys, topic)
 }
 
 // setServers sets o.Servers from -L, or else from the host and port flags. It moves any user name and password out of
@@ -135,7 +135,7 @@ func (f *clientFlags) address() (string, error) {
 	host := f.host
 	if h, p, err := net.SplitHostPort(f.host); err == nil && p != "" {
 		if port != "" && port != p {
-			return "", misuse("leave one of them out", "--host %s and --port %s name different ports", f.host, port)
+			return "", misuse("remove one of them", "--host %s and --port %s specify different ports", f.host, port)
 		}
 		host = h
 		port = p
@@ -185,7 +185,7 @@ func (f *clientFlags) urlTopic() string {
 // topicToPublish returns the topic of -t, or else that of -L.
 func (f *clientFlags) topicToPublish(given string) string {
 	inURL := f.urlTopic()
-	WarnIgnored(f.command, given != "" && inURL != "" && given != inURL, "on the topic, because -t names another one", "url")
+	WarnIgnored(f.command, given != "" && inURL != "" && given != inURL, "on the topic, because -t specifies a different one", "url")
 	return cmp.Or(given, inURL)
 }
 
@@ -233,9 +233,9 @@ func (f *clientFlags) setPassword(o *client.Options) error {
 func useSCRAM(o *client.Options) error {
 	switch {
 	case o.Version != 0 && o.Version < packet.V5:
-		return Usage("--scram is for MQTT 5", "leave out -V")
+		return Usage("--scram needs MQTT 5", "omit -V")
 	case o.Username == "" || len(o.Password) == 0:
-		return Usage("--scram needs a user name and a password", "give -u, and --password-file or MYELIN_PASSWORD")
+		return Usage("--scram needs a user name and a password", "use -u with --password-file or MYELIN_PASSWORD")
 	}
 	o.Auth = client.SCRAM(o.Username, o.Password)
 	o.Version = packet.V5
@@ -283,9 +283,9 @@ func (t *tlsFlags) load(o *client.Options) error {
 		}
 	}
 	if o.TLS, err = client.LoadTLS(files); err != nil {
-		hint := cmp.Or(client.Hint(err), "`openssl x509 -noout -text -in FILE` shows what is in a certificate's file")
+		hint := cmp.Or(client.Hint(err), "`openssl x509 -noout -text -in FILE` shows the contents of a certificate file")
 		if errors.Is(err, dial.ErrNoPassword) || errors.Is(err, dial.ErrPassword) {
-			hint = "write it into a file and name that with --key-password-file, or set MYELIN_KEY_PASSWORD"
+			hint = "save it in a file and use --key-password-file, or set MYELIN_KEY_PASSWORD"
 		}
 		return withCode(exitTLS, err, hint)
 	}
@@ -296,7 +296,7 @@ func (f *clientFlags) setWill(o *client.Options) error {
 	if f.will.message.Topic == "" {
 		for _, n := range []string{"will-payload", "will-qos", "will-retain", "will-delay", "will-content-type", "will-message-expiry"} {
 			if f.has(n) {
-				return misuse("name its topic with --will-topic", "--%s is set, but the will has no topic", n)
+				return misuse("set the will topic with --will-topic", "--%s is set, but the will has no topic", n)
 			}
 		}
 		return nil
@@ -328,7 +328,7 @@ func (f *clientFlags) setProperties(o *client.Options) error {
 	maps.Copy(sinks, f.sinks)
 	err := applyProperties(f.properties, sinks)
 	if err == nil && o.Will == nil && !reflect.DeepEqual(*will, packet.Will{}) {
-		return misuse("name its topic with --will-topic", "--property: a property of the will is set, but the will has no topic")
+		return misuse("set the will topic with --will-topic", "--property: a will property is set, but the will has no topic")
 	}
 	return err
 }
@@ -351,7 +351,7 @@ func (f *clientFlags) setDial(o *client.Options) error {
 	if f.bind != "" {
 		ip := net.ParseIP(f.bind)
 		if ip == nil {
-			return misuse("write an address of this machine, such as 192.0.2.7", "--bind: %q is not an address", f.bind)
+			return misuse("use a local address, such as 192.0.2.7", "--bind: %q is not an address", f.bind)
 		}
 		d.LocalAddr = &net.TCPAddr{IP: ip}
 		o.Dial = d.DialContext
@@ -359,7 +359,7 @@ func (f *clientFlags) setDial(o *client.Options) error {
 	if f.proxy != "" {
 		var err error
 		if o.Dial, err = dial.Proxy(f.proxy, d); err != nil {
-			return misuse("such as socks5h://localhost:1080", "--proxy: %v", err)
+			return misuse("for example socks5h://localhost:1080", "--proxy: %v", err)
 		}
 	}
 	return nil

@@ -214,11 +214,11 @@ func TestBadOptions(t *testing.T) {
 			t.Errorf("%q: %v, want %s, and a hint", args, err, want)
 		}
 	}
-	f("-c needs a client identifier", "-c")
+	f("-c needs a client ID", "-c")
 	f(`unknown scheme "http+x"`, "-L", "http+x://h/t")
 	f("address is empty", "-L", "")
 	f("--will-qos is set, but the will has no topic", "--will-qos", "1")
-	f(`--will-topic: "a/#" is not a topic`, "--will-topic", "a/#")
+	f(`--will-topic: "a/#" is not a valid topic`, "--will-topic", "a/#")
 	f("is not an address", "-A", "localhost")
 	f("expected NAME:VALUE", "--header", "x")
 	f("expected whole seconds, or -1 for no expiry", "-x", "-2")
@@ -227,10 +227,10 @@ func TestBadOptions(t *testing.T) {
 	f("expected text or bytes", "--payload-format", "2")
 	f("expected true or false", "--insecure=perhaps")
 	f("expected 1.2, 1.3", "--tls-version", "1.4")
-	f("-4 and -6 exclude each other", "-4", "-6")
-	f("exclude each other", "-i", "a", "-I", "b")
-	f("exclude each other", "--p12", "a", "--cert", "b")
-	f("--host localhost:1884 and --port 1885 name different ports", "-h", "localhost:1884", "-p", "1885")
+	f("-4 and -6 are mutually exclusive", "-4", "-6")
+	f("mutually exclusive", "-i", "a", "-I", "b")
+	f("mutually exclusive", "--p12", "a", "--cert", "b")
+	f("--host localhost:1884 and --port 1885 specify different ports", "-h", "localhost:1884", "-p", "1885")
 	f("99999", "-h", "localhost:99999")
 	f("read CA certificate gone.pem: no such file", "--cafile", "gone.pem")
 }

@@ -69,12 +69,12 @@ func fill(c *cobra.Command, p Process) error {
 func checkCommandLine(c *cobra.Command) error {
 	for _, f := range ChangedFlags(c) {
 		if f.Annotations[annotRefused] != nil {
-			return misuse("every user of this machine can see it; use --key-password-file, or MYELIN_KEY_PASSWORD in the environment",
-				"--%s: it cannot be given on the command line", f.Name)
+			return misuse("it is visible to all local users; use --key-password-file or set MYELIN_KEY_PASSWORD",
+				"--%s: cannot be given on the command line", f.Name)
 		}
 		for _, other := range f.Annotations[annotExcludes] {
 			if o := c.Flags().Lookup(other); o != nil && o.Changed {
-				return misuse("leave one of them out", "%s and %s exclude each other", Dashed(f), Dashed(o))
+				return misuse("remove one of them", "%s and %s are mutually exclusive", Dashed(f), Dashed(o))
 			}
 		}
 	}
@@ -105,7 +105,7 @@ func (l layer) apply(c *cobra.Command) (faults fault.Faults) {
 		}
 		for _, other := range g.flag.Annotations[annotExcludes] {
 			if first, given := here[other]; given {
-				faults = append(faults, g.at.With(fmt.Sprintf("it and %s exclude each other", first.Place()), "remove one of them"))
+				faults = append(faults, g.at.With(fmt.Sprintf("cannot be combined with %s", first.Place()), "remove one of them"))
 			}
 		}
 		here[g.flag.Name] = g.at
@@ -290,9 +290,9 @@ func fileKey(f *pflag.Flag) string { return strings.ReplaceAll(f.Name, "-", "_")
 
 func likely(name string, names []string) string {
 	if len(names) < 10 {
-		return fault.Suggest(name, names, "it can be "+strings.Join(names, ", "))
+		return fault.Suggest(name, names, "valid choices: "+strings.Join(names, ", "))
 	}
-	return fault.Suggest(name, names, "docs/reference/cli.md lists the flags, which are the keys with _ for -")
+	return fault.Suggest(name, names, "docs/reference/cli.md lists the flags, which become keys with - replaced by _")
 }
 
 // serverEnv returns the environment from which the broker reads its settings. It removes the MYELIN_ variables meant

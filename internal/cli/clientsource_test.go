@@ -141,7 +141,7 @@ pub: {}
 	const hint = "myelin: hint: `myelin help client-config` explains the syntax\n"
 	want := `myelin: error: FILE:3: unknown key "hots" in section all
 myelin: hint: did you mean host?
-myelin: error: FILE:4: it and FILE:2 exclude each other
+myelin: error: FILE:4: cannot be combined with FILE:2
 myelin: hint: remove one of them
 myelin: error: FILE:6: qos: expected a number from 0 to 2, got "7"
 ` + hint + `myelin: error: FILE:7: topic: expected one value, got a list

@@ -17,11 +17,11 @@ func compareCommand(Process) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "compare",
 		Short: "Compare MQTT with HTTP",
-		Long: "Do the same jobs over MQTT and over HTTP, and count what they cost on the network. Devices, broker and HTTP " +
-			"server run in this process and use only the loopback interface.\n\n" +
+		Long: "Run the same jobs over MQTT and HTTP and measure their network cost. The devices, broker and HTTP server run in this " +
+			"process and use only the loopback interface.\n\n" +
 			comparedText() +
-			"\nTransports that give the same guarantee are listed together. Long polling and server-sent events bring commands to " +
-			"a device; readings need a request each. Exit code 1: a transport broke its guarantee.",
+			"\nTransports that give the same guarantee are listed together. Long polling and server-sent events deliver commands to a " +
+			"device; each reading needs a request. Exit code 1: a transport broke its guarantee.",
 		Example: "  myelin compare\n" +
 			"  myelin compare --job report --transport mqtt5 --transport http --tls both\n" +
 			"  myelin compare --job idle --json",
@@ -30,12 +30,12 @@ func compareCommand(Process) *cobra.Command {
 	x := &comparison{tls: "on", keyExchange: "x25519"}
 	g := NewGroup(c, "Flags")
 	List(g, &x.jobs, "NAME", AnyText, "job", "", "run only this job; can be repeated")
-	List(g, &x.transports, "NAME", AnyText, "transport", "", "use only transports whose names begin with this; can be repeated")
+	List(g, &x.transports, "NAME", AnyText, "transport", "", "use only transports whose names have this prefix; can be repeated")
 	g.Choice(&x.tls, []string{"on", "off", "both"}, "tls", "", "encrypt the connections with TLS 1.3")
 	g.Choice(&x.keyExchange, []string{"x25519", "post-quantum"}, "key-exchange", "",
-		"key exchange of TLS: that of microcontrollers, or X25519MLKEM768 as in browsers")
-	g.Seconds(&x.pause, "pause", "", "let each pause really last up to this long instead of 0.2 ms; 1 shows TCP's delayed ACKs")
-	g.Toggle(&x.radio, "radio", "", "show how often the radio wakes up and how long a battery lasts, instead of latencies")
+		"TLS key exchange: as on microcontrollers, or X25519MLKEM768 as in browsers")
+	g.Seconds(&x.pause, "pause", "", "maximum real duration of each pause, instead of 0.2 ms; 1 reveals TCP delayed ACKs")
+	g.Toggle(&x.radio, "radio", "", "show radio wake-ups and battery life instead of latencies")
 	g.Toggle(&x.short, "short", "", "send fewer messages")
 	g.Toggle(&x.json, "json", "", "print all results as one JSON object, which the web UI shows as a chart at #/compare")
 	c.RunE = x.run
@@ -101,7 +101,7 @@ func (x *comparison) run(c *cobra.Command, _ []string) error {
 		}
 	}
 	if len(all) == 0 {
-		return Usage("none of these transports can do one of these jobs", "`myelin compare --help` lists them")
+		return Usage("none of the selected transports supports any of the selected jobs", "`myelin compare --help` lists them")
 	}
 	if err := x.finish(c.OutOrStdout(), all); err != nil {
 		return ClosedPipe(err)

@@ -46,8 +46,8 @@ func TestCompare(t *testing.T) {
 			t.Errorf("%s %s: %s, want %q", c.flag, c.value, messages, c.want)
 		}
 	}
-	if _, messages := f(2, "--job", "report", "--transport", "events"); !strings.Contains(messages, "none of these transports") {
-		t.Errorf("got %q, want an error with \"none of these transports\"", messages)
+	if _, messages := f(2, "--job", "report", "--transport", "events"); !strings.Contains(messages, "none of the selected transports") {
+		t.Errorf("got %q, want an error with \"none of the selected transports\"", messages)
 	}
 }
 

@@ -31,11 +31,11 @@ func checkCommand(p Process) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "check [FILE]",
 		Short: "Validate the configuration and report all errors",
-		Long: "Read the configuration file, the environment, and every file that they name, as `myelin serve` and a " +
-			"reload do, and report every error with its place and a hint. It takes the same flags for settings.\n\n" +
-			"As root it checks as the user that runs the broker: the user of the systemd unit myelin.service, if it uses " +
-			"the same file, or else the owner of the data directory. Files that this user cannot read are errors, " +
-			"and so are directories that the unit hides or protects.",
+		Long: "Read the configuration file, the environment, and every file they refer to, as `myelin serve` and a reload do, and report " +
+			"every error with its location and a hint. The same setting flags apply.\n\n" +
+			"When run as root, the check runs as the broker's user: the user of the systemd unit myelin.service, if it uses the same " +
+			"file, or else the owner of the data directory. Files that this user cannot read are errors, and so are directories that the " +
+			"unit hides or protects.",
 		Example: "  myelin config check myelin.yaml\n" +
 			"  sudo myelin config check --config /etc/myelin/myelin.yaml --user myelin",
 		Args: cobra.MatchAll(WantArgs(0, 1), s.takeFile),
@@ -72,7 +72,7 @@ func checkCommand(p Process) *cobra.Command {
 	s.withKeys(c, p)
 	c.Flags().VisitAll(func(f *pflag.Flag) { f.Hidden = true }) // the man page of serve lists these flags
 	s.withFile(c, p)
-	c.Flags().StringVar(&name, "user", "", "check as the user with this `name` or number; needs root")
+	c.Flags().StringVar(&name, "user", "", "check as the user with this `name` or ID; requires root")
 	return c
 }
 

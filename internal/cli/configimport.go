@@ -22,30 +22,29 @@ func importCommand(p Process) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "import FILE",
 		Short: "Convert a Mosquitto configuration file",
-		Long: "Translate a configuration file of Mosquitto, with the files that it includes, and write it to standard " +
-			"output or a new file.\n\n" +
-			"The result never allows anything that Mosquitto refuses. A listener that would be more open is left out; if none is\n" +
-			"left, nothing is written and the exit code is 1. Lines without a counterpart, or with another meaning, are listed on\n" +
-			"standard error and in the new file, with alternatives.\n\n" +
-			"The new file refers to the existing password, ACL, certificate and key files. Paths in the official container\n" +
-			"image are searched beside FILE; for other containers, --root names a directory with their files. The new file has the\n" +
-			"permissions of FILE. If the listeners have different ACLs, --output also writes a file with the rules of each.\n\n" +
-			"The users and roles of the plugin for dynamic security go into a file beside the new one, for `myelin ctl user\n" +
-			"import`, and its rules for anonymous clients into another. If FILE is the plugin's own file, the result is only these.",
+		Long: "Convert a Mosquitto configuration file and its includes, and write the result to standard output or a new file.\n\n" +
+			"The result never allows anything that Mosquitto denies. A listener that would be more permissive is omitted; if no\n" +
+			"listener remains, nothing is written and the exit code is 1. Lines that have no equivalent or behave differently are\n" +
+			"listed, with alternatives, on standard error and in the new file.\n\n" +
+			"The new file refers to the existing password, ACL, certificate and key files. Paths from the official container\n" +
+			"image are looked up next to FILE; for other containers, set --root to a directory with their files. The new file has\n" +
+			"the permissions of FILE. If the listeners have different ACLs, --output also writes a file with the rules of each.\n\n" +
+			"Users and roles from the dynamic security plugin are written to a separate file next to the new one, for `myelin ctl\n" +
+			"user import`, and its rules for anonymous clients to another. If FILE is the plugin's own file, only these are written.",
 		Example: "  myelin config import mosquitto.conf\n" +
 			"  myelin config import mosquitto.conf --output myelin.yaml\n" +
 			"  myelin config import dynamic-security.json --output users.jsonl",
-		Args: OneArgument("the file to translate", "such as /etc/mosquitto/mosquitto.conf"),
+		Args: OneArgument("the file to translate", "for example /etc/mosquitto/mosquitto.conf"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if !slices.Contains([]string{"", dynsec.V20, dynsec.V21}, o.Version) {
-				return Usage(fmt.Sprintf("--mosquitto-version is 2.0 or 2.1, and not %q", o.Version), "`mosquitto -h` shows it")
+				return Usage(fmt.Sprintf("--mosquitto-version must be 2.0 or 2.1, not %q", o.Version), "`mosquitto -h` shows the version")
 			}
 			return importFile(c, p.Parts, args[0], o)
 		},
 	}
 	c.Flags().StringVarP(&o.Output, "output", "o", "", "write to this new `file` (default: standard output)")
 	c.Flags().StringVar(&o.Root, "root", "", "root `directory` for absolute paths in FILE")
-	c.Flags().StringVar(&o.Version, "mosquitto-version", "", "the `version` that reads the file of dynamic security: 2.0 or 2.1")
+	c.Flags().StringVar(&o.Version, "mosquitto-version", "", "Mosquitto `version` that reads the dynamic security file: 2.0 or 2.1")
 	return c
 }
 
@@ -56,7 +55,7 @@ func importFile(c *cobra.Command, parts []part.Part, file string, o mosquitto.Op
 	case errors.As(err, &refused):
 		return withHint(err, "correct or remove these lines, then import again")
 	case errors.Is(err, mosquitto.ErrClosed):
-		return errors.Join(writeNotes(c.ErrOrStderr(), r), withHint(err, "change what the notes name, then import again"))
+		return errors.Join(writeNotes(c.ErrOrStderr(), r), withHint(err, "fix the problems listed in the notes, then import again"))
 	case err != nil:
 		return err
 	}
@@ -118,7 +117,7 @@ func createAll(files []mosquitto.File, usual os.FileMode) error {
 		if f.Secret {
 			mode = 0o600
 		}
-		if err := CreateNew(f.Name, f.Text, mode, "give another name, or remove it"); err != nil {
+		if err := CreateNew(f.Name, f.Text, mode, "choose another name, or remove the file"); err != nil {
 			for _, written := range files[:i] {
 				_ = os.Remove(written.Name) // the first error says what to do
 			}

@@ -43,8 +43,8 @@ func (x *brokerLocator) with(c *cobra.Command, p Process) {
 	useCommonFlagNames(c)
 	x.withData(c, p)
 	c.Flags().StringVar(&x.url, "url", x.variable("MYELIN_CTL_URL"),
-		"`URL` of the HTTP server of a broker elsewhere (environment: MYELIN_CTL_URL)")
-	c.Flags().StringVar(&x.tokenFile, "token-file", "", "`file` with the token for it (or set MYELIN_CTL_TOKEN to the token)")
+		"`URL` of a remote broker's HTTP server (environment: MYELIN_CTL_URL)")
+	c.Flags().StringVar(&x.tokenFile, "token-file", "", "`file` containing the API token (or set MYELIN_CTL_TOKEN to the token)")
 	c.Flags().StringVar(&x.ca, "url-cafile", "", "PEM `file` with the CA certificates to trust for --url, instead of the system's")
 }
 
@@ -101,11 +101,11 @@ func (x *brokerLocator) caller(ctx context.Context, o api.Operation) (*api.Calle
 	if x.ca != "" {
 		text, err := readable.File(x.ca, readable.MaxList)
 		if err != nil {
-			return nil, fmt.Errorf("read authorities: %w", err)
+			return nil, fmt.Errorf("read CA certificates: %w", err)
 		}
 		roots := x509.NewCertPool()
 		if !roots.AppendCertsFromPEM(text) {
-			return nil, fmt.Errorf("read authorities: %s has no PEM certificate", x.ca)
+			return nil, fmt.Errorf("read CA certificates: %s has no PEM certificate", x.ca)
 		}
 		t.TLSClientConfig = &tls.Config{RootCAs: roots}
 	}
@@ -129,7 +129,7 @@ func operationCommand(p Process, o api.Operation, name string) *cobra.Command {
 	params := map[string]any{}
 	for _, a := range o.Params {
 		if a.Name == "limit" && isPaged(o) { // call fetches several pages
-			a.Doc = "maximum number; 0: all"
+			a.Doc = "maximum number of results; 0: all"
 			a.Default = strconv.Itoa(defaultLimit)
 		}
 		if !a.Arg {
@@ -219,7 +219,7 @@ func (f *outputFlags) with(c *cobra.Command, o api.Operation) {
 	if o.Method == http.MethodGet {
 		f.every = 2 * time.Second
 		c.Flags().BoolVar(&f.watch, "watch", false, "update the output until interrupted")
-		DurationVar(c, &f.every, "interval", "time between two updates with --watch")
+		DurationVar(c, &f.every, "interval", "refresh interval for --watch")
 	}
 	c.Flags().BoolVar(&f.json, "json", false, "print JSON; lists have one item per line")
 }
@@ -227,7 +227,7 @@ func (f *outputFlags) with(c *cobra.Command, o api.Operation) {
 // repeat prints the answer of ask at each interval, until ctx ends.
 func (f *outputFlags) repeat(ctx context.Context, out io.Writer, env []string, ask func(context.Context, io.Writer) error) error {
 	if f.json || f.every < 100*time.Millisecond {
-		return Usage("--watch updates a table, at most every 0.1 s, and prints no JSON", "leave out --json, or give a longer --interval")
+		return Usage("--watch refreshes a table at most every 0.1 s and cannot print JSON", "omit --json, or use a longer --interval")
 	}
 	w := answerWatcher{out: out, size: screenOf(out, env), every: f.every, ask: ask}
 	return w.run(ctx)
@@ -275,7 +275,7 @@ func ParamFlag(c *cobra.Command, a api.Param, params map[string]any) {
 				text = secretfile.TrimBlankLines(text)
 			}
 			if err == nil && (text == "" || !utf8.ValidString(text)) { // JSON would change invalid UTF-8
-				err = errors.New("the file is empty, or is not saved as UTF-8")
+				err = errors.New("the file is empty or not encoded in UTF-8")
 			}
 			return text, err
 		})
@@ -314,8 +314,8 @@ func ParamFlag(c *cobra.Command, a api.Param, params map[string]any) {
 func readText(name string) (string, error) {
 	text, err := readable.File(name, accounts.MaxImport)
 	if bytes.HasPrefix(text, []byte("\x1f\x8b")) || bytes.HasPrefix(text, []byte("PK\x03\x04")) {
-		return "", withHint(fmt.Errorf("%s is an archive or a workbook, and not text", name),
-			"save a table as CSV; docs/start/from-emqx.md says how to get the users out of EMQX without its data export")
+		return "", withHint(fmt.Errorf("%s is an archive or a workbook, not a text file", name),
+			"save the table as CSV; docs/start/from-emqx.md explains how to extract users from EMQX without its data export")
 	}
 	if err == nil {
 		text, err = readable.Text(text)

@@ -43,7 +43,7 @@ func TestLostPasswordsAreExplained(t *testing.T) {
 	for _, asJSON := range []bool{false, true} {
 		err := call(t.Context(), caller, o, map[string]any{"file": "user"}, printer{out: fullDisk{}, json: asJSON}, io.Discard)
 		got, ok := errors.AsType[*hinted](CtlFailed(err))
-		if !ok || !strings.Contains(got.Error(), "has run") || !strings.Contains(got.hint, "ctl user password") {
+		if !ok || !strings.Contains(got.Error(), "the command ran") || !strings.Contains(got.hint, "ctl user password") {
 			t.Errorf("got %#v, want an error that says how to get new passwords", err)
 		}
 	}

@@ -50,7 +50,7 @@ func call(ctx context.Context, caller *api.Caller, o api.Operation, params map[s
 		err := print.one(answer.Elem())
 		printNote(notes, answer.Interface(), "")
 		if x, ok := answer.Interface().(*api.Removed); ok && x.Count == 0 && o.Name == "clear-retained" {
-			note(notes, "no retained message matches; a filter such as 'home/#' also takes the topics below home")
+			note(notes, "no retained message matches; a filter such as 'home/#' also matches the topics below home")
 		}
 		if o.Method == http.MethodGet {
 			return err
@@ -106,16 +106,16 @@ func callList(ctx context.Context, caller *api.Caller, o api.Operation, params m
 		noted = printNote(notes, answer.Interface(), noted)
 		if next == "" || left <= 0 {
 			if next != "" {
-				note(notes, "there are more; --limit 0 lists all")
+				note(notes, "there are more results; --limit 0 lists all")
 			} else if fillsLimit(o, params, items.Len()) {
-				note(notes, "there may be more; raise --limit")
+				note(notes, "there may be more results; raise --limit")
 			} else if o.Name == "topic-history" && items.Len() == 0 {
-				note(notes, "numbers are collected from the first request on: use --watch, or `myelin ctl message chart`")
+				note(notes, "statistics are only collected after the first request; use --watch, or `myelin ctl message chart`")
 			} else if o.Name == "trouble" && items.Len() == 0 {
 				note(notes, "the broker cannot know which messages a client expects: `myelin ctl why --client ID --topic TOPIC` checks "+
 					"one topic, and `myelin ctl user denied USER` lists older denials")
 			} else if o.Name == "messages" && items.Len() == 0 && params["cursor"] == nil {
-				note(notes, "nothing matches in this period; `myelin ctl why --client history --topic TOPIC` says whether a topic is kept")
+				note(notes, "nothing matches in this period; `myelin ctl why --client history --topic TOPIC` shows if a topic is recorded")
 			}
 			return print.flush()
 		}
@@ -131,11 +131,11 @@ func answerLost(operation string, err error) error {
 	hint := ""
 	switch operation {
 	case "user-add", "user-password", "access-import":
-		hint = "generated passwords cannot be shown again; `myelin ctl user password NAME` gives a user a new one"
+		hint = "generated passwords cannot be shown again; `myelin ctl user password NAME` generates a new one"
 	case "token-add":
-		hint = "the token cannot be shown again; remove it, and add it again"
+		hint = "the token cannot be shown again; remove it and add it again"
 	}
-	return withHint(fmt.Errorf("the command has run, but its output is lost: %w", err), hint)
+	return withHint(fmt.Errorf("the command ran, but its output was lost: %w", err), hint)
 }
 
 // printNote prints the note attached to an API answer, unless that would repeat the previous note. The parameter last
@@ -160,9 +160,9 @@ func CtlFailed(err error) error {
 	switch {
 	case errors.Is(err, control.ErrNotRunning):
 		return withCode(exitNoConnection, err,
-			"start one with `myelin serve` or `myelin monitor`, name its data directory with --data, or give --url")
+			"start one with `myelin serve` or `myelin monitor`, specify its data directory with --data, or use --url")
 	case errors.Is(err, fs.ErrPermission):
-		return withCode(exitNoConnection, err, "run this as the user that the broker runs as, or with sudo")
+		return withCode(exitNoConnection, err, "run this as the broker's user, or with sudo")
 	case !errors.As(err, &p):
 		return failed(err)
 	}

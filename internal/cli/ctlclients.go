@@ -31,8 +31,8 @@ func throughCtl(f *clientFlags, example string) *cobra.Command {
 	c.GroupID = everydayGroup
 	c.Example = example
 	c.Short += " (no credentials needed)"
-	c.Long = fmt.Sprintf("This is `myelin %s` for the broker that ctl reaches. It needs no user, password or certificate, and may use "+
-		"all topics.\nWith --url, the token needs the role operate.", c.Name())
+	c.Long = fmt.Sprintf("Run `myelin %s` against the broker that ctl manages, with access to all topics and no user, password or "+
+		"certificate.\nWith --url, the token needs the operate role.", c.Name())
 	all := c.Flags()
 	c.ResetFlags()
 	all.SortFlags = false

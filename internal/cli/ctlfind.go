@@ -56,7 +56,7 @@ func findRunning(c *cobra.Command, p Process) error {
 	// it.
 	if here {
 		err := fmt.Errorf("%w in %s", control.ErrNotRunning, config.Default().Data)
-		return withCode(exitNoConnection, err, "start it, or choose one that runs with "+choices)
+		return withCode(exitNoConnection, err, "start it, or choose a running one with "+choices)
 	}
-	return Usage(fmt.Sprintf("you run %d brokers or monitors", len(all)), "choose one with "+choices)
+	return Usage(fmt.Sprintf("you are running %d brokers or monitors", len(all)), "choose one with "+choices)
 }

@@ -51,7 +51,7 @@ func withFlagName(c *cobra.Command, err error) error {
 // variable that is not set.
 func warnOfIdleParams(c *cobra.Command, o api.Operation, params map[string]any) {
 	if o.Name == "user-set" && len(params) == 1 {
-		fmt.Fprintln(c.ErrOrStderr(), "myelin: warning: this changes nothing without a flag such as --role")
+		fmt.Fprintln(c.ErrOrStderr(), "myelin: warning: this command has no effect without a flag such as --role")
 	}
 	if name, _ := params["topic"].(string); o.Name == "subscriptions" && strings.ContainsAny(name, "+#") {
 		fmt.Fprintln(c.ErrOrStderr(), "myelin: warning: --topic takes a topic name, so + and # are not wildcards")
@@ -80,7 +80,7 @@ func warnOfIgnoredFlags(c *cobra.Command) {
 	url := flags.Lookup("url")
 	remote := url != nil && url.Value.String() != ""
 	if remote && !url.Changed && c.Parent().Name() == "token" && c.Name() != "end-logins" { // see brokerLocator.tokens
-		fmt.Fprintln(c.ErrOrStderr(), "myelin: warning: MYELIN_CTL_URL has no effect on this command; for another machine give --url")
+		fmt.Fprintln(c.ErrOrStderr(), "myelin: warning: MYELIN_CTL_URL has no effect on this command; for a remote machine, use --url")
 		remote = false
 	}
 	if url != nil && !remote {
@@ -90,8 +90,8 @@ func warnOfIgnoredFlags(c *cobra.Command) {
 			}
 			return "; " + hint
 		}
-		warn("token-file", "without --url"+hintIf("bucket", "the token of InfluxDB belongs in --password-file"))
-		warn("url-cafile", "without --url"+hintIf("cafile", "the CA of the destination is --cafile"))
+		warn("token-file", "without --url"+hintIf("bucket", "pass the InfluxDB token with --password-file"))
+		warn("url-cafile", "without --url"+hintIf("cafile", "set the destination's CA with --cafile"))
 	}
 	if remote {
 		why := "with MYELIN_CTL_URL"

@@ -63,7 +63,7 @@ func lookalikeHint(c *cobra.Command) string {
 	case "probe devices": // formerly devices
 		return "; `myelin ctl device list` lists all devices"
 	case "broker chart": // formerly history
-		return "; `myelin ctl message list` lists the history of messages"
+		return "; `myelin ctl message list` lists the message history"
 	}
 	return ""
 }
@@ -81,7 +81,7 @@ func emptyListError(c *cobra.Command, args []string) error {
 	case c.Name() != "show" || len(args) == 0:
 		return nil
 	case c.Parent().Name() == "topic":
-		return api.NotFound("no message of the topic "+fault.Quote(args[0])+" is known",
+		return api.NotFound("no message on the topic "+fault.Quote(args[0])+" is known",
 			"--watch waits for one, and `myelin ctl message list` reads the history")
 	}
 	return api.NotFound(fmt.Sprintf("there is no %s %s", c.Parent().Name(), fault.Quote(args[0])),

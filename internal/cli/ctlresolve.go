@@ -122,7 +122,7 @@ func (r *resolver) choose(o api.Operation, a api.Param, name string, candidates 
 	case len(candidates) > 1 || (needsType && kind == ""):
 		note(r.notes, "%s is not the name of a %s; did you mean %s?", fault.Quote(name), noun, alternatives(candidates))
 	default:
-		note(r.notes, "%s stands for the %s %s", fault.Quote(name), noun, fault.Quote(candidates[0]))
+		note(r.notes, "%s refers to the %s %s", fault.Quote(name), noun, fault.Quote(candidates[0]))
 		return candidates[0]
 	}
 	return name

@@ -27,10 +27,10 @@ func tokenCommand(p Process) *cobra.Command {
 	c := &cobra.Command{
 		Use: "token",
 		Long: "Manage tokens for the HTTP API. A running broker with identity.enabled keeps the tokens in its store, for all nodes. " +
-			"Otherwise add writes to a file, and a running broker notices the change. Only hashes of the tokens are stored. " +
-			"list and remove also find the stored tokens of a stopped broker.\n\n" +
-			"Roles: read may look; operate may also disconnect clients, end sessions, remove retained messages and " +
-			"publish; admin may do everything; provision manages the stored users that --users and --grants select.",
+			"Otherwise, add writes to a file, which a running broker reloads. Only token hashes are stored. list and remove also work on " +
+			"the stored tokens of a stopped broker.\n\n" +
+			"Roles: read is view only; operate can also disconnect clients, end sessions, remove retained messages and publish; admin " +
+			"has full access; provision manages the stored users selected by --users and --grants.",
 	}
 	role := "read"
 	names := []string(nil)
@@ -39,9 +39,9 @@ func tokenCommand(p Process) *cobra.Command {
 		r, err := api.ParseRole(role)
 		switch provisions := role == api.Provision.String(); {
 		case provisions && t.store == nil:
-			return withHint(errors.New("only the store keeps tokens with the role provision"), "start the broker with identity.enabled")
+			return withHint(errors.New("provision tokens can only be kept in the store"), "start the broker with identity.enabled")
 		case !provisions && err != nil:
-			return Usage("--role: "+err.Error(), "write read, operate, admin or provision")
+			return Usage("--role: "+err.Error(), "use read, operate, admin or provision")
 		case !provisions && len(names)+len(grants) > 0:
 			return Usage("--users and --grants do not limit the role "+role, "add --role provision")
 		}
@@ -61,8 +61,8 @@ func tokenCommand(p Process) *cobra.Command {
 	})
 	add.Example = "  myelin ctl token add grafana --role read >grafana.token"
 	add.Flags().Var(singleText(add, &role, "role"), "role", "`role`: read, operate, admin or provision")
-	add.Flags().StringSliceVar(&names, "users", nil, "`names` of the users that the role provision manages; * stands for any text")
-	add.Flags().StringSliceVar(&grants, "grants", nil, "`roles` that the role provision may grant")
+	add.Flags().StringSliceVar(&names, "users", nil, "`names` of the users that a provision token manages; * matches any text")
+	add.Flags().StringSliceVar(&grants, "grants", nil, "`roles` that a provision token may grant")
 	complete(add, "role", "read", "operate", "admin", "provision")
 	return Parent(c, add, tokenEdit(p, "remove NAME", "Remove a token", 1, removeToken),
 		tokenEdit(p, "list", "List tokens by name", 0, listTokens))
@@ -205,7 +205,7 @@ func (x *brokerLocator) tokens(c *cobra.Command) (t tokenPlace, err error) {
 	}
 	o, ok := api.Find(part.Operations(x.parts), "token-list")
 	if !ok && t.file == "" {
-		return t, errors.New("this program was built without stored tokens")
+		return t, errors.New("Myelin was built without stored tokens")
 	} else if !ok {
 		return t, nil
 	}

@@ -39,7 +39,7 @@ func ctlCommand(p Process) *cobra.Command {
 		Use:   "ctl",
 		Short: "Inspect and control a running broker",
 		Long: "Inspect and control a running broker: myelin ctl NOUN list, show, add, set or remove.\n" +
-			"It finds the local broker automatically. Select another with --data or --config, or a remote one with --url and a token.",
+			"The local broker is found automatically. Select another with --data or --config, or a remote one with --url and a token.",
 		PersistentPreRunE: func(c *cobra.Command, args []string) error {
 			mayBeVerb := c.Name() == "retained" && len(args) > 0 && !strings.ContainsAny(args[0], "/+#")
 			if screenOf(c.ErrOrStderr(), p.Env) != nil || mayBeVerb || lookalikeHint(c) != "" { // other scripts stay quiet

@@ -85,7 +85,7 @@ func (r *answerWatcher) put(lines []string) error {
 	}
 	width, height := r.size()
 	if hidden := len(lines) - height; hidden > 0 && height > 1 {
-		lines = append(lines[:height-1:height-1], fmt.Sprintf("and %d lines more", hidden+1))
+		lines = append(lines[:height-1:height-1], fmt.Sprintf("and %d more lines", hidden+1))
 	}
 	cut := make([]string, len(lines))
 	for i, s := range lines { // some terminals wrap after a character in the last column

@@ -21,7 +21,7 @@ func docsCommand(p Process) *cobra.Command {
 			Use:     "man DIR",
 			Short:   "Generate a man page for each command",
 			Example: "  myelin docs man man1",
-			Args:    OneArgument("a directory", "such as `myelin docs man man1`"),
+			Args:    OneArgument("a directory", "for example `myelin docs man man1`"),
 			RunE: func(c *cobra.Command, args []string) error {
 				return writeMan(c.Root(), args[0])
 			},
@@ -80,7 +80,7 @@ func blocks(text, language string) string {
 // writeMan writes a manual page for each command to the folder dir.
 func writeMan(root *cobra.Command, dir string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return fmt.Errorf("make the folder: %w", err)
+		return fmt.Errorf("create the directory: %w", err)
 	}
 	all := append([]*cobra.Command{root}, documented(root)...)
 	for _, c := range all {

@@ -38,7 +38,7 @@ func markdown(parts []part.Part) string {
 	for _, c := range all {
 		markdownCommand(&b, c)
 		if c.Name() == "serve" {
-			b.WriteString("\nIts flags are the [broker settings](configuration.md).\n")
+			b.WriteString("\nAccepts the [broker settings](configuration.md) as flags.\n")
 			continue
 		}
 		tables.write(c, func(f *pflag.Flag) bool {

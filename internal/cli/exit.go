@@ -51,23 +51,23 @@ type exitCode struct {
 func exitCodes() []exitCode {
 	return []exitCode{
 		{exitOK, "done"},
-		{exitFailure, "another failure, such as an unreadable file, or a broken promise of a server"},
+		{exitFailure, "any other failure, such as an unreadable file or a server that fails a check"},
 		{exitUsage, "an error in the command line, the environment or the client configuration file"},
-		{exitNoConnection, "no connection: nothing listens there, or it cannot be reached"},
-		{exitRefused, "the server refused the connection, but not because of credentials"},
+		{exitNoConnection, "no connection: nothing is listening, or the host is unreachable"},
+		{exitRefused, "the server refused the connection, for a reason other than credentials"},
 		{exitWebSocket, "the server refused the WebSocket connection"},
-		{exitLost, "the connection was lost, or the server ended it"},
-		{exitTLS, "TLS failed: an untrusted certificate, a wrong name, no common version"},
-		{exitLimit, "a limit was exceeded: message size, quota, queue"},
-		{exitUnsupported, "the server does not support this quality of service, retained messages or kind of subscription"},
-		{exitNotAuthorized, "not authorized: wrong user name or password, or a client that is not accepted"},
+		{exitLost, "the connection was lost or closed by the server"},
+		{exitTLS, "TLS failed: untrusted certificate, name mismatch or no common version"},
+		{exitLimit, "a limit was exceeded: message size, quota or queue"},
+		{exitUnsupported, "the server does not support this QoS, retained messages or this type of subscription"},
+		{exitNotAuthorized, "not authorized: wrong user name or password, or the client is not allowed"},
 		{exitPublish, "the server refused a message"},
 		{exitSubscribe, "the server refused a subscription"},
-		{exitProtocol, "a protocol error of one side"},
-		{exitName, "the server's name was not found"},
-		{exitAssertion, "the probe succeeded, but an assertion is false"},
-		{exitUnfinished, "`myelin serve` was stopped, but something had not ended a few seconds after `shutdown_grace`; the log names it"},
-		{exitTimeout, "the time given with -W passed, or the server did not answer in time"},
+		{exitProtocol, "a protocol error by the client or server"},
+		{exitName, "the server's host name could not be resolved"},
+		{exitAssertion, "the probe succeeded, but an assertion failed"},
+		{exitUnfinished, "`myelin serve` was stopped, but something was still running a few seconds after `shutdown_grace`; see the log"},
+		{exitTimeout, "the -W timeout expired, or the server did not respond in time"},
 		{exitInterrupted, "interrupted by SIGINT or SIGTERM"},
 		{exitPipe, "the reader of standard output closed the pipe"},
 	}
@@ -115,15 +115,15 @@ func classify(err error) (code int, hint string) {
 	case errors.As(err, &refused):
 		return classifyReason(refused)
 	case errors.Is(err, client.ErrUnsupported):
-		return exitUnsupported, "`myelin check URL` shows what this server can do"
+		return exitUnsupported, "`myelin check URL` shows what this server supports"
 	case errors.Is(err, client.ErrTooLong):
-		return exitLimit, "send a shorter message, or raise the server's limit"
+		return exitLimit, "send a smaller message, or raise the server's limit"
 	case errors.Is(err, client.ErrQueueFull), errors.Is(err, client.ErrDropped):
 		return exitLimit, "send more slowly"
 	case errors.Is(err, client.ErrKeepAlive):
-		return exitLost, "the network may have cut the connection; a smaller -k finds out sooner"
+		return exitLost, "the network may have dropped the connection; a smaller -k detects this sooner"
 	case errors.As(err, &malformed):
-		return exitProtocol, "check that an MQTT server is behind this address and port"
+		return exitProtocol, "check that an MQTT server is listening on this address and port"
 	case errors.Is(err, context.Canceled):
 		return exitInterrupted, ""
 	}
@@ -132,10 +132,10 @@ func classify(err error) (code int, hint string) {
 	}
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
-		return exitTimeout, "allow more time with -W; -d shows what it waits for"
+		return exitTimeout, "allow more time with -W; -d shows what the client is waiting for"
 	case errors.Is(err, client.ErrNotConnected), errors.Is(err, client.ErrClosed), errors.Is(err, client.ErrSessionLost),
 		errors.Is(err, net.ErrClosed), ended(err):
-		return exitLost, "the server's log may say why; -d shows the packets before it"
+		return exitLost, "check the server's log; -d shows the preceding packets"
 	}
 	return exitFailure, ""
 }
@@ -159,52 +159,52 @@ func classifyReason(e *client.ReasonError) (code int, hint string) {
 		case denied:
 			return exitNotAuthorized, "check the user name (-u) and the password (--password-file or MYELIN_PASSWORD)"
 		case e.Code == packet.UnsupportedProtocolVersion:
-			return exitRefused, "ask for another version with -V 311 or -V 5"
+			return exitRefused, "try another protocol version with -V 311 or -V 5"
 		case e.Code == packet.ClientIdentifierNotValid:
-			return exitRefused, "choose another client identifier with -i"
+			return exitRefused, "choose another client ID with -i"
 		case e.Code == packet.ConnectionRateExceeded:
-			return exitRefused, "wait a little; if another client has the same identifier, choose another one with -i"
+			return exitRefused, "wait and try again; if another client uses the same client ID, choose a different one with -i"
 		case e.Code == packet.ServerBusy:
 			return exitRefused, "try again later"
 		case e.Server != "":
 			return exitRefused, "connect to " + phrase.Printable(e.Server) + " instead"
 		}
-		return exitRefused, "the server's log may say why"
+		return exitRefused, "check the server's log"
 	}
 	switch e.Code {
 	case packet.SessionTakenOver:
-		return exitLost, "another client has the same identifier; choose another one with -i"
+		return exitLost, "another client is using the same client ID; choose a different one with -i"
 	case packet.MalformedPacket, packet.ProtocolError, packet.TopicAliasInvalid, packet.TopicNameInvalid, packet.PayloadFormatInvalid:
 		return exitProtocol, "-d shows the packets"
 	case packet.ReceiveMaximumExceeded, packet.PacketTooLarge, packet.MessageRateTooHigh, packet.QuotaExceeded:
 		return exitLimit, "send less, or raise the server's limit"
 	case packet.RetainNotSupported, packet.QoSNotSupported, packet.SharedSubscriptionsNotSupported,
 		packet.SubscriptionIdentifiersNotSupported, packet.WildcardSubscriptionsNotSupported:
-		return exitUnsupported, "`myelin check URL` shows what this server can do"
+		return exitUnsupported, "`myelin check URL` shows what this server supports"
 	}
 	if denied {
-		return exitNotAuthorized, "check what this user may do"
+		return exitNotAuthorized, "check this user's permissions"
 	}
-	return exitLost, "the server's log may say why"
+	return exitLost, "check the server's log"
 }
 
 func subscribeHint(codes ...packet.Reason) string {
 	if slices.Contains(codes, packet.QuotaExceeded) {
-		return "the server allows this client no more subscriptions: use fewer, or one with a wildcard"
+		return "this client has reached the server's subscription limit; use fewer subscriptions, or a wildcard"
 	}
-	return "check the filter and what this user may read"
+	return "check the filter and this user's read permissions"
 }
 
 func publishHint(r packet.Reason) string {
 	switch r {
 	case packet.NotAuthorized:
-		return "check what this user may publish"
+		return "check this user's publish permissions"
 	case packet.QuotaExceeded:
-		return "the server, or a queue on it, is full, or the message is too large for it: send later or less"
+		return "the server or one of its queues is full, or the message is too large; retry later or send less"
 	case packet.PayloadFormatInvalid:
-		return "send UTF-8 text, or leave out --payload-format"
+		return "send UTF-8 text, or omit --payload-format"
 	}
-	return "the server's log may say why"
+	return "check the server's log"
 }
 
 // classifyDial classifies the failure of a connection before the CONNECT. The code is 0 for other errors.
@@ -222,7 +222,7 @@ func classifyDial(err error) (code int, hint string) {
 	}
 	hint = dial.Hint(err)
 	if hint == "" && code != 0 {
-		hint = "-d shows how far it gets"
+		hint = "-d shows each connection step"
 	}
 	return code, hint
 }

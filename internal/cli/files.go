@@ -45,7 +45,7 @@ func fileError(err error) error {
 	case errors.Is(err, os.ErrNotExist):
 		h = "check the path"
 	case errors.Is(err, os.ErrPermission):
-		h = "let this user read it"
+		h = "give this user read access to the file"
 	}
 	return withHint(err, h)
 }

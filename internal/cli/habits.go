@@ -153,9 +153,9 @@ func findVerb(noun *cobra.Command, word string) *cobra.Command {
 func serveHint(flag string) string {
 	switch flag {
 	case "p", "port", "host", "bind":
-		return "write the address as a URL: --listen tcp://localhost:1883, or tcp://:1883 for all machines"
+		return "write the address as a URL: --listen tcp://localhost:1883, or tcp://:1883 to accept remote connections"
 	case "c":
-		return "did you mean --config? `myelin config import` translates a file of Mosquitto"
+		return "did you mean --config? `myelin config import` converts a Mosquitto configuration"
 	case "v", "verbose", "debug":
 		return "did you mean --log-level debug?"
 	}
@@ -166,11 +166,11 @@ func serveHint(flag string) string {
 func missingCommandHint(word string) string {
 	switch word {
 	case "stop", "restart":
-		return "end `myelin serve` with Ctrl-C, or run `sudo systemctl " + word + " myelin`; `myelin ctl broker reload` applies settings"
+		return "stop `myelin serve` with Ctrl-C, or run `sudo systemctl " + word + " myelin`; `myelin ctl broker reload` applies settings"
 	case "log", "logs":
-		return "`myelin serve` logs to standard error or to log.file; `journalctl -u myelin` shows the log of the service"
+		return "`myelin serve` logs to standard error or to log.file; `journalctl -u myelin` shows the service log"
 	case "import":
-		return "there are `myelin ctl user import`, `myelin config import` and `myelin store import`"
+		return "use `myelin ctl user import`, `myelin config import` or `myelin store import`"
 	}
 	return ""
 }

@@ -36,8 +36,8 @@ func serveUsage(c *cobra.Command) error {
 	for name := range strings.FieldsSeq("init name tls-only key login-link config data listen http-listen limits-memory log-level") {
 		common.AddFlag(c.Flags().Lookup(name))
 	}
-	_, err := fmt.Fprintf(c.OutOrStderr(), "Usage:\n  %s\n\nExamples:\n%s\n\nCommon flags:\n%s\n"+
-		"Each setting is a flag, too. `man myelin-serve` and docs/reference/configuration.md list the settings.\n",
+	_, err := fmt.Fprintf(c.OutOrStderr(), "Usage:\n  %s\n\nExamples:\n%s\n\nCommon flags:\n%s\nEvery setting is also a flag. `man "+
+		"myelin-serve` and docs/reference/configuration.md list the settings.\n",
 		c.UseLine(), c.Example, common.FlagUsagesWrapped(120))
 	return err
 }
@@ -68,7 +68,7 @@ func clientUsage(c *cobra.Command) error {
 func mosquittoOnly(flag string) string {
 	switch flag {
 	case "tls-engine", "tls-engine-kpass-sha1":
-		return "keys in hardware are not supported: give PEM or PKCS#12 files"
+		return "hardware keys are not supported; use PEM or PKCS#12 files"
 	case "psk", "psk-identity":
 		return "use certificates: --cafile, --cert and --key, or --p12"
 	}
@@ -87,21 +87,21 @@ func helpTopics() []*cobra.Command {
 
 func codesText() string {
 	var b strings.Builder
-	b.WriteString("Exit codes of the client commands. They match those of Mosquitto's clients, if these have one.\n\n")
+	b.WriteString("Exit codes of the client commands. They match Mosquitto's clients where an equivalent exists.\n\n")
 	for _, e := range exitCodes() {
 		fmt.Fprintf(&b, "  %3d  %s\n", e.code, e.what)
 	}
-	b.WriteString("\nMost errors are followed by a hint.\n`myelin serve`, `config` and `store` end with 0, 1 or 2.")
+	b.WriteString("\nMost errors are followed by a hint.\n`myelin serve`, `config` and `store` exit with 0, 1 or 2.")
 	return b.String()
 }
 
 const settingsText = `Every flag of a client command can also be set in the environment and in a file.
 
-The variable has the flag's name in capitals, with _ for -: MYELIN_PUB_QOS is --qos of ` + "`myelin pub`" + `, and MYELIN_QOS
-is --qos of every command that has it. Repeated flags have one value per line. An empty value is ignored.
+Write the flag name in upper case, with _ for -: MYELIN_PUB_QOS is --qos of ` + "`myelin pub`" + `, and MYELIN_QOS
+is --qos of every command that has it. Repeatable flags take one value per line. An empty value is ignored.
 
-The file is YAML, with a section for each command, and the section all for all of them. The keys are the flags, with
-_ for -. Flags that can be repeated have a list:
+The file is YAML, with a section for each command, and an all section for every command. Keys are flag names, with
+_ for -. Repeatable flags take a list:
 
   all:
     host: broker.example
@@ -113,31 +113,31 @@ _ for -. Flags that can be repeated have a list:
     qos: 1
     user_property: [source=kitchen, unit=celsius]
 
-The file is that of --config or MYELIN_CLIENT_CONFIG, or else client.yaml in the myelin directory under $XDG_CONFIG_HOME
+The file is set by --config or MYELIN_CLIENT_CONFIG, or else client.yaml in the myelin directory under $XDG_CONFIG_HOME
 (default ~/.config). All errors in it are reported together, with exit code 2.
 
-The order of precedence is: the command line, MYELIN_PUB_QOS, MYELIN_QOS, the section pub, the section all. A setting
-that contradicts a stronger one is ignored, such as host in the file with -L on the command line.
+The order of precedence is: the command line, MYELIN_PUB_QOS, MYELIN_QOS, the pub section, the all section. A setting
+that conflicts with a higher-precedence one is ignored, such as host in the file with -L on the command line.
 
-A password on the command line (-P, or in a URL) is removed from the list of processes at once, but stays in the
-shell's history. Better places are --password-file, MYELIN_PASSWORD, or password in the file. The password of a private
-key can only be in --key-password-file, MYELIN_KEY_PASSWORD, or key_password.`
+A password on the command line (-P, or in a URL) is removed from the process list immediately, but stays in the
+shell history. Prefer --password-file, MYELIN_PASSWORD, or password in the file. The password of a private
+key can only be set with --key-password-file, MYELIN_KEY_PASSWORD, or key_password.`
 
 const toolsText = `When run through a link named after a Mosquitto tool, Myelin behaves like that tool: the same options, defaults,
-standard output, exit codes, and option files, such as ~/.config/mosquitto_pub. Scripts need no change.
+standard output, exit codes, and option files, such as ~/.config/mosquitto_pub. Scripts work unchanged.
 
   ln -s "$(command -v myelin)" /usr/local/bin/mosquitto_pub
 
 Differences:
 
 - Messages on standard error, and the output of --help and --version, are worded differently.
-- As in Mosquitto 2.1, -x selects MQTT 5, but it never overrides -V. As in 2.0, --insecure skips only the check of the name.
-- -S and the formats for floating-point numbers are refused.
+- As in Mosquitto 2.1, -x selects MQTT 5, but it never overrides -V. As in 2.0, --insecure skips only the host name check.
+- -S and floating-point formats are rejected.
 - An option that has no effect, such as --cert without TLS, causes a warning.
-- TLS has no pre-shared keys, no engines, and no keys in hardware. --cafile and --capath override --tls-use-os-certs.
+- TLS-PSK, engines and hardware keys are not supported. --cafile and --capath override --tls-use-os-certs.
 - A subscriber acknowledges a message after printing it. A message that could not be printed is delivered again.
-- A subscriber also connects again after a DISCONNECT from an MQTT 5 server.
+- A subscriber also reconnects after a DISCONNECT from an MQTT 5 server.
 - mosquitto_passwd -U does not change passwords that are already hashed. Only the owner can read new files.
-- mosquitto_passwd refuses an empty password.
+- mosquitto_passwd rejects an empty password.
 
-The commands myelin pub, sub and rr have the same flags and more, but their own exit codes.`
+The commands myelin pub, sub and rr accept the same flags and more, but use their own exit codes.`

@@ -28,14 +28,13 @@ func initCommand(p Process) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "init",
 		Short: "Generate a configuration and keys for a broker on a local network",
-		Long: "Write " + firstFile + ", or the file of --config, for a broker in a local network. An existing file is never changed.\n\n" +
-			"The broker then has TLS on port 8883, with a certificate from its built-in CA. The keys go into a new data directory. " +
-			"Clients need a password, and only users that are marked plain may use port 1883. " +
-			"The web UI is on port 8090. There is no default password.\n\n" +
-			"`myelin serve --init` does the same if there is no such file, and then runs the broker.\n\n" +
-			"--service sets up the service of the Debian package instead, and restarts it. It replaces " + serviceFile +
-			" only if that file still has the settings of the package. With --from, the service takes over a stopped broker, " +
-			"with its configuration, users, keys and messages.",
+		Long: "Write " + firstFile + ", or the file given by --config, for a broker on a local network. An existing file is never " +
+			"changed.\n\nThe broker then serves TLS on port 8883, with a certificate from its built-in CA. The keys are stored in a new " +
+			"data directory. Clients need a password, and only users marked plain may use port 1883. The web UI is on port 8090. There " +
+			"is no default password.\n\n`myelin serve --init` does the same if the file does not exist, and then runs the " +
+			"broker.\n\n--service sets up the Debian package's service instead and restarts it. It replaces " + serviceFile +
+			" only if that file still has the package defaults. With --from, the service takes over a stopped broker, with its " +
+			"configuration, users, keys and messages.",
 		Example: "  myelin init\n" +
 			"  myelin init --config fleet.yaml --name broker.lan --tls-only --key ecdsa\n" +
 			"  sudo myelin init --service\n" +
@@ -45,10 +44,10 @@ func initCommand(p Process) *cobra.Command {
 			given := func(flags ...string) bool { return slices.ContainsFunc(flags, c.Flags().Changed) }
 			switch {
 			case given("from") && (!service || from == "" || given("name", "tls-only", "key")):
-				return Usage("--from needs --service and a folder, and takes all settings from there",
+				return Usage("--from needs --service and a directory, which provides all settings",
 					"run `sudo myelin init --service --from FOLDER`")
 			case service && given("config", "data"):
-				return Usage("the service uses "+serviceFile+" and "+serviceData, "leave out --config and --data")
+				return Usage("the service uses "+serviceFile+" and "+serviceData, "omit --config and --data")
 			case service:
 				return setUpService(c.Context(), p, first.First, from)
 			}
@@ -57,21 +56,21 @@ func initCommand(p Process) *cobra.Command {
 	}
 	s.withFile(c, p)
 	first.with(c)
-	c.Flags().StringVar(&first.Data, "data", "", "data `directory`, for the new file (default: myelin-data beside it)")
-	c.Flags().BoolVar(&service, "service", false, "set up the service of the Debian package, and restart it; needs root")
-	c.Flags().StringVar(&from, "from", "", "with --service: move the stopped broker from this `directory` or configuration file into it")
+	c.Flags().StringVar(&first.Data, "data", "", "data `directory` to set in the new file (default: myelin-data next to it)")
+	c.Flags().BoolVar(&service, "service", false, "set up and restart the Debian package's service; requires root")
+	c.Flags().StringVar(&from, "from", "", "with --service: `directory` or configuration file of a stopped broker to migrate")
 	return c
 }
 
 // initFolder implements `myelin init` without --service. It writes the configuration file and creates the TLS keys.
 func initFolder(c *cobra.Command, s *settings, first *firstStart) error {
-	const forService = "`sudo myelin init --service` sets up the service of this machine"
+	const forService = "`sudo myelin init --service` sets up the system service"
 	s.file = cmp.Or(s.file, firstFile)
 	switch err := first.write(s.file, s.parts); {
 	case err != nil && s.file == serviceFile:
 		return withHint(err, forService)
 	case errors.Is(err, fs.ErrExist):
-		return withHint(fmt.Errorf("%s exists already", s.file), "edit it, or name another file with --config")
+		return withHint(fmt.Errorf("%s already exists", s.file), "edit it, or specify another file with --config")
 	case err != nil:
 		return err
 	}
@@ -84,7 +83,7 @@ func initFolder(c *cobra.Command, s *settings, first *firstStart) error {
 		start += " --config " + s.file
 	}
 	if hasService() {
-		start += "\n\nThis is a broker of your own. " + forService + "."
+		start += "\n\nThis broker is separate from the service. " + forService + "."
 	}
 	_, err := fmt.Fprintf(c.OutOrStdout(), "Wrote %s. Start the broker with:\n\n  %s\n", wrote, start)
 	return err
@@ -121,7 +120,7 @@ func unreadFile(s *settings, cfg config.Config) (string, error) {
 	meant, _ := (&settings{file: firstFile, env: s.env, parts: s.parts}).load() // a fault elsewhere in the file does not matter here
 	if meant.StoredUsers && !cfg.StoredUsers && cfg.Durability != "memory" && sameFile(meant.Data, cfg.Data) {
 		return "", Usage("without "+firstFile+" the broker would open "+cfg.Data+" and ignore its users and rules",
-			"start it with `myelin serve --init`, or name another directory with --data")
+			"start it with `myelin serve --init`, or specify another directory with --data")
 	}
 	return firstFile, nil
 }
@@ -131,10 +130,10 @@ type firstStart struct{ config.First }
 
 func (f *firstStart) with(c *cobra.Command) {
 	c.Flags().StringArrayVar(&f.Names, "name", nil,
-		"`host` name or IP address under which devices reach the broker, for the new file; a container needs it")
-	c.Flags().BoolVar(&f.TLSOnly, "tls-only", false, "leave port 1883 out of the new file")
+		"`host` name or IP address that devices connect to, for the new file; required in a container")
+	c.Flags().BoolVar(&f.TLSOnly, "tls-only", false, "omit port 1883 from the new file")
 	c.Flags().StringVar(&f.Key, "key", config.Default().TLS.AuthorityKey,
-		"`kind` of keys in the new file: rsa suits all devices, ecdsa needs less CPU time")
+		"`kind` of keys in the new file: rsa works with all devices, ecdsa uses less CPU")
 	complete(c, "key", "rsa", "ecdsa")
 }
 
@@ -168,7 +167,7 @@ func (f *firstStart) prepare(c *cobra.Command, s *settings, asked bool) (wrote b
 	chosen := slices.ContainsFunc([]string{"name", "tls-only", "key"}, c.Flags().Changed)
 	if !asked {
 		if chosen {
-			return false, Usage("--name, --tls-only and --key need --init", "`myelin serve --help` lists the flags for single settings")
+			return false, Usage("--name, --tls-only and --key need --init", "`myelin serve --help` lists the flags for individual settings")
 		}
 		return false, nil
 	}
@@ -186,7 +185,7 @@ func (f *firstStart) prepare(c *cobra.Command, s *settings, asked bool) (wrote b
 	case !errors.Is(err, fs.ErrExist):
 		return false, err
 	case chosen:
-		fmt.Fprintf(c.ErrOrStderr(), "myelin: note: %s exists, so --name, --tls-only and --key change nothing\n", s.file)
+		fmt.Fprintf(c.ErrOrStderr(), "myelin: note: %s exists, so --name, --tls-only and --key have no effect\n", s.file)
 	}
 	return false, nil
 }

@@ -53,9 +53,9 @@ func setUpService(ctx context.Context, p Process, first config.First, from strin
 		return err
 	}
 	if err := systemctl(ctx, "restart"); err != nil {
-		return withHint(fmt.Errorf("the service is set up, but does not start: %w", err),
-			"`sudo journalctl -u myelin` has the reason, such as another broker on its ports; "+
-				"then run `sudo systemctl restart myelin`, and `sudo myelin ctl open` for a link to the page")
+		return withHint(fmt.Errorf("the service is set up, but failed to start: %w", err),
+			"`sudo journalctl -u myelin` shows the reason, such as another broker on its ports; then run `sudo systemctl restart "+
+				"myelin`, and `sudo myelin ctl open` for a link to the web UI")
 	}
 	return s.welcome(ctx)
 }
@@ -69,11 +69,11 @@ func findService(p Process) (serviceSetup, error) {
 	})
 	s := serviceSetup{p: p, user: unitUser(os.DirFS("/"), serviceFile)}
 	if s.user == "" {
-		return s, Usage("this machine has no service myelin that reads "+serviceFile,
-			"install the Debian package, or run `myelin serve --init` in a folder")
+		return s, Usage("this machine has no myelin service that reads "+serviceFile,
+			"install the Debian package, or run `myelin serve --init` in a directory")
 	}
 	if os.Geteuid() != 0 {
-		return s, Usage("only root can set up the service", "put `sudo` before the command")
+		return s, Usage("only root can set up the service", "run the command with `sudo`")
 	}
 	if _, err := os.Stat(serviceFile); errors.Is(err, fs.ErrNotExist) {
 		return s, nil
@@ -85,7 +85,7 @@ func findService(p Process) (serviceSetup, error) {
 	packaged.Data = serviceData
 	packaged.ACME.Cache = cfg.ACME.Cache // not compared, because its default depends on where the file is
 	if err != nil || len(config.Changed(cfg, packaged)) > 0 {
-		return s, withHint(fmt.Errorf("the service is set up already: %s has settings of its own", serviceFile),
+		return s, withHint(fmt.Errorf("the service is already set up: %s has custom settings", serviceFile),
 			"edit that file, or rename it and repeat the command")
 	}
 	return s, nil
@@ -135,7 +135,7 @@ func (s serviceSetup) adopt(ctx context.Context, from string) (err error) {
 	}
 	view, err := disk.OpenView(cfg.Data, nil) // its lock keeps that broker from starting
 	if _, runs := errors.AsType[*disk.InUseError](err); runs {
-		return withHint(fmt.Errorf("the broker in %s still runs", cfg.Data), "stop it, and repeat the command")
+		return withHint(fmt.Errorf("the broker in %s is still running", cfg.Data), "stop it and run the command again")
 	} else if err != nil {
 		return storeHint(err, cfg.Data)
 	}
@@ -152,11 +152,11 @@ func (s serviceSetup) adopt(ctx context.Context, from string) (err error) {
 	// Rename the old data directory, or `myelin ctl` in that folder would prefer it to the service.
 	old := filepath.Clean(cfg.Data)
 	if err := os.Rename(old, old+".moved"); err != nil { // a mounted folder keeps its name
-		fmt.Fprintf(s.p.Stdout, "The old data directory keeps its name (%v), so run `myelin ctl` in another folder.\n", err)
+		fmt.Fprintf(s.p.Stdout, "The old data directory was not renamed (%v), so run `myelin ctl` from another directory.\n", err)
 	} else {
 		old += ".moved"
 	}
-	fmt.Fprintf(s.p.Stdout, "The service has the data of that broker now. You can delete %s.\n", old)
+	fmt.Fprintf(s.p.Stdout, "The service now has that broker's data. You can delete %s.\n", old)
 	return nil
 }
 
@@ -171,11 +171,11 @@ func adoptCache(text string, cfg config.Config) (next string, cache *os.Root, er
 		return next, nil, err
 	}
 	// Root copies nothing from outside the broker's folder, wherever a setting or a link points.
-	const hint = "make that folder myelin-acme beside the file, remove `cache` from section acme, and repeat the command"
+	const hint = "move that directory to myelin-acme next to the file, remove `cache` from the acme section, and try again"
 	dir := filepath.Dir(cfg.Source.File)
 	name, ok := below(dir, cfg.ACME.Cache)
 	if !ok {
-		return "", nil, withHint(fmt.Errorf("acme.cache: %s is outside the broker's folder", cfg.ACME.Cache), hint)
+		return "", nil, withHint(fmt.Errorf("acme.cache: %s is outside the broker's directory", cfg.ACME.Cache), hint)
 	}
 	if next, err = config.WithACMECache(text, filepath.Join(serviceData, serviceCache)); err != nil {
 		return "", nil, err
@@ -200,7 +200,7 @@ func copyCache(ctx context.Context, cache *os.Root) error {
 		return err
 	}
 	if err := disk.AddFolder(ctx, serviceData, serviceCache, cache); err != nil {
-		return withHint(fmt.Errorf("copy acme.cache to %s: %w", serviceData, err), "the service is stopped; repeat the command")
+		return withHint(fmt.Errorf("copy acme.cache to %s: %w", serviceData, err), "the service is stopped; run the command again")
 	}
 	return nil
 }
@@ -222,7 +222,7 @@ func (s serviceSetup) configure(ctx context.Context, text string, prepare func()
 	check.Stdout = io.Discard
 	if code := check.run(ctx); code != 0 {
 		return withHint(errors.New("the service cannot use this configuration, so nothing was changed"),
-			"copy the files that it names to "+filepath.Dir(serviceFile)+", let the user "+s.user+" read them, and repeat the command")
+			"copy the files it refers to to "+filepath.Dir(serviceFile)+", let the user "+s.user+" read them, and repeat the command")
 	}
 	if err := prepare(); err != nil {
 		return err
@@ -244,9 +244,9 @@ func (s serviceSetup) replaceData(ctx context.Context, from string) error {
 	}
 	kept, err := disk.Replace(ctx, serviceData, from)
 	if err != nil {
-		return withHint(fmt.Errorf("copy %s to %s: %w", from, serviceData, err), "the service is stopped; repeat the command")
+		return withHint(fmt.Errorf("copy %s to %s: %w", from, serviceData, err), "the service is stopped; run the command again")
 	}
-	fmt.Fprintf(s.p.Stdout, "The service's former data is in %s.\n", kept)
+	fmt.Fprintf(s.p.Stdout, "The service's previous data is in %s.\n", kept)
 	return nil
 }
 
@@ -264,15 +264,15 @@ func (s serviceSetup) welcome(ctx context.Context) error {
 	certificate, err := pageCertificate(ctx, cfg)
 	text := daemon.Welcome(cfg, addresses, certificate)
 	if err != nil {
-		text += fmt.Sprintf("\nThe certificate of the page cannot be read: %v. `sudo journalctl -u myelin` may have the reason.\n", err)
+		text += fmt.Sprintf("\nCannot read the web UI's certificate: %v. `sudo journalctl -u myelin` may show the reason.\n", err)
 	}
 	link, err := ask[api.LoginLink](ctx, api.Local(cfg.Data), "open", nil)
 	if err != nil {
-		text += fmt.Sprintf("\nThere is no link to the page: %v.\n\n", err)
+		text += fmt.Sprintf("\nNo web UI link is available: %v.\n\n", err)
 	} else {
 		text += daemon.LinkText(link.URL)
 	}
-	_, err = io.WriteString(s.p.Stdout, text+"Put `sudo` before `myelin ctl`, as in `sudo myelin ctl user add lamp --kind tasmota`.\n")
+	_, err = io.WriteString(s.p.Stdout, text+"Run `myelin ctl` with `sudo`, as in `sudo myelin ctl user add lamp --kind tasmota`.\n")
 	return err
 }
 

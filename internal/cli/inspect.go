@@ -61,14 +61,13 @@ func inspectCommand(Process) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "inspect [flags] [FILE...]",
 		Short: "Decode MQTT packets from a capture file, a network interface or a hex dump",
-		Long: "Print each MQTT packet in capture files (pcap and pcapng, also compressed), on a network interface, or in hexadecimal\n" +
-			"text, and a summary of each connection. Without FILE, or with -, it reads standard input.\n\n" +
-			"A connection that fails gets its reason and a hint, also before MQTT or in the TLS handshake. The end of the output\n" +
-			"lists the clients that connect again and again.\n\n" +
-			"Each line has the time, the seconds since the line before, the direction (-> from the client, <- from the server), the\n" +
-			"client, and the packet. PROXY headers, WebSocket and, with the keys, TLS are removed. Passwords and tokens are hidden.\n\n" +
-			"Variables of --filter: type, from, client, address, version, length, id, topic, qos, retain, dup, payload, text, size,\n" +
-			"user, filters, reason, failed, malformed. docs/reference/diagnosis.md explains them.",
+		Long: "Print each MQTT packet in capture files (pcap and pcapng, optionally compressed), on a network interface, or in " +
+			"hexadecimal\ntext, and a summary of each connection. Without FILE, or with -, standard input is read.\n\nFailed connections " +
+			"show a reason and a hint, even before MQTT starts or in the TLS handshake. The end of the output\nlists the clients that " +
+			"reconnect repeatedly.\n\nEach line shows the time, seconds since the previous line, the direction (-> from the client, <- " +
+			"from the server), the\nclient, and the packet. PROXY headers, WebSocket and, with the keys, TLS are decoded. Passwords and " +
+			"tokens are hidden.\n\nVariables of --filter: type, from, client, address, version, length, id, topic, qos, retain, dup, " +
+			"payload, text, size,\nuser, filters, reason, failed, malformed. docs/reference/diagnosis.md explains them.",
 		Example: "  myelin inspect home.pcapng\n" +
 			"  myelin inspect -v --filter 'type == PUBLISH && topic startsWith \"home/\" && qos > 0' home.pcapng\n" +
 			"  myelin inspect --follow kitchen --write kitchen.pcapng home.pcapng\n" +
@@ -84,15 +83,15 @@ func inspectCommand(Process) *cobra.Command {
 	f.BoolVarP(&i.verbose, "verbose", "v", false, "print every field of each packet")
 	f.BoolVar(&i.summary, "summary", false, "print only the summary of each connection")
 	f.BoolVar(&i.stats, "stats", false, "print only statistics, at the end")
-	f.BoolVar(&i.asJSON, "json", false, "print JSON, an object on each line")
-	f.StringVar(&i.filter, "filter", "", "only packets for which this `expression` is true")
-	f.StringVar(&i.follow, "follow", "", "only the `client` with this identifier or address")
+	f.BoolVar(&i.asJSON, "json", false, "print one JSON object per line")
+	f.StringVar(&i.filter, "filter", "", "show only packets for which this `expression` is true")
+	f.StringVar(&i.follow, "follow", "", "show only the `client` with this ID or address")
 	f.StringVar(&i.write, "write", "", "also write the packets to this pcapng `file`, decrypted, for Wireshark")
 	f.StringVarP(&i.device, "interface", "i", "", "capture from this network `interface`, or from any (Linux, needs root)")
 	f.StringVar(&i.hex, "hex", "", "decode this hexadecimal `text`")
-	f.StringVar(&i.keylog, "tls-keylog", "", "decrypt TLS with the keys in this `file`, which --tls-keylog of the clients writes")
-	f.UintSliceVar(&i.ports, "port", nil, "another `port` of MQTT servers besides 1883 and 8883; can be repeated")
-	f.StringVar(&i.version, "mqtt-version", "", "version of connections whose CONNECT is missing: `5, 311 or 31` (default: a guess)")
+	f.StringVar(&i.keylog, "tls-keylog", "", "decrypt TLS with the keys in this `file`, as written by the clients' --tls-keylog")
+	f.UintSliceVar(&i.ports, "port", nil, "additional MQTT `port` besides 1883 and 8883; can be repeated")
+	f.StringVar(&i.version, "mqtt-version", "", "MQTT version for connections without a CONNECT: `5, 311 or 31` (default: guessed)")
 	f.BoolVar(&i.showSecrets, "show-secrets", false, "show passwords and tokens")
 	return c
 }
@@ -154,11 +153,11 @@ func (i *inspection) check(args []string, in io.Reader) error {
 	}
 	switch {
 	case sources > 1:
-		return Usage("FILE, --interface and --hex cannot be combined", "leave out all but one")
+		return Usage("FILE, --interface and --hex cannot be combined", "use only one of them")
 	case sources == 0 && isTerminal(in):
-		return Usage("nothing to read", "name a capture file, an --interface, or --hex; `myelin inspect --help` has examples")
+		return Usage("nothing to read", "specify a capture file, an --interface, or --hex; `myelin inspect --help` has examples")
 	case i.summary && i.stats:
-		return Usage("--summary and --stats cannot be combined", "leave one of them out")
+		return Usage("--summary and --stats cannot be combined", "remove one of them")
 	case slices.ContainsFunc(i.ports, func(p uint) bool { return p == 0 || p > 65_535 }):
 		return Usage("--port: expected numbers from 1 to 65535", "")
 	}
@@ -221,7 +220,7 @@ func (i *inspection) readKeys() error {
 	}
 	text, _ := readable.Text(b) // lines that are not understood are ignored
 	if i.keys.Add(text) == 0 {
-		i.warn("%s has no keys in the format of SSLKEYLOGFILE", i.keylog)
+		i.warn("%s has no keys in SSLKEYLOGFILE format", i.keylog)
 	}
 	return file.Close()
 }
@@ -233,7 +232,7 @@ func (i *inspection) warn(format string, args ...any) {
 // openExport creates the pcapng file for --write. The returned function flushes and closes the file.
 func (i *inspection) openExport(inputs []string) (done func() error, err error) {
 	if slices.ContainsFunc(inputs, func(name string) bool { return sameFile(name, i.write) }) {
-		return nil, Usage(fmt.Sprintf("--write: %s is also read", i.write), "choose another name")
+		return nil, Usage(fmt.Sprintf("--write: %s is also an input file", i.write), "choose another name")
 	}
 	file, err := secret.CreateFile(i.write, os.O_TRUNC)
 	if err != nil {
@@ -289,7 +288,7 @@ func (i *inspection) read(name string, in io.Reader) error {
 		case err == io.EOF:
 			return nil
 		case errors.Is(err, io.ErrUnexpectedEOF):
-			i.warn("%s ends inside a frame: the capture was cut off", name)
+			i.warn("%s ends in the middle of a frame: the capture is truncated", name)
 			return nil
 		case err != nil:
 			return fmt.Errorf("%s: %w", name, err)
@@ -314,7 +313,7 @@ func (i *inspection) text(name string, text []byte) error {
 	}
 	if err != nil {
 		return withHint(fmt.Errorf("%s is neither a capture (pcap, pcapng) nor hexadecimal text: %w", name, err),
-			"tcpdump -w and Wireshark write captures, and editcap converts other formats; `xxd FILE` makes hexadecimal text of other files")
+			"tcpdump -w and Wireshark write captures, and editcap converts other formats; `xxd FILE` converts other files to hex")
 	}
 	for _, f := range frames {
 		i.decoder.Dumped(f.Time, f.Data)
@@ -330,19 +329,19 @@ func (i *inspection) live(ctx context.Context) error {
 	NeedsToStop(ctx, 30*time.Second) // to finish the report and the file of a capture that cannot be repeated
 	ctx, i.stop = context.WithCancelCause(ctx)
 	defer i.stop(nil)
-	ready := func() { _, _ = fmt.Fprintf(i.messages, "myelin: capturing on %s until it is interrupted\n", i.device) }
+	ready := func() { _, _ = fmt.Fprintf(i.messages, "myelin: capturing on %s until interrupted\n", i.device) }
 	dropped, err := live.Run(ctx, i.device, ready, func(r capture.Record) {
 		i.decoder.Frame(r)
 		i.flush()
 	})
 	if dropped > 0 {
-		i.warn("%d frames were dropped, because they came faster than they were decoded", dropped)
+		i.warn("%d frames were dropped because they arrived faster than they could be decoded", dropped)
 	}
 	switch {
 	case err == nil:
 		return nil
 	case errors.Is(err, fs.ErrPermission):
-		return withHint(fmt.Errorf("capture: %w", err), "use sudo, or give the program CAP_NET_RAW")
+		return withHint(fmt.Errorf("capture: %w", err), "use sudo, or grant Myelin CAP_NET_RAW")
 	case errors.Is(err, live.ErrUnsupported):
 		return withHint(err, "use `tcpdump -i "+i.device+" -w - | myelin inspect`")
 	}
@@ -421,7 +420,7 @@ func (i *inspection) warnOfHidden(c *wire.Conversation) {
 	for _, p := range c.Problems {
 		if !i.warned[p.Kind] && (p.Limit || c.Last.IsZero()) {
 			i.warned[p.Kind] = true
-			i.warn("%v -> %v: %s (--summary has details, and shows further ones)", c.Client, c.Server, phrase.Printable(p.Text))
+			i.warn("%v -> %v: %s (--summary shows details and any further failures)", c.Client, c.Server, phrase.Printable(p.Text))
 		}
 	}
 }
@@ -487,7 +486,7 @@ func (i *inspection) finish() {
 	_, err := i.out.WriteString(text)
 	i.fail(err)
 	if i.follower != nil && !i.followed {
-		i.warn("--follow: no client in the capture has the identifier or address %q", i.follow)
+		i.warn("--follow: no client in the capture has the ID or address %q", i.follow)
 	}
 	if i.found > 0 || i.device != "" || i.skippedExplains() {
 		return
@@ -501,6 +500,6 @@ func (i *inspection) finish() {
 	for _, p := range append([]uint{1883, 8883}, i.ports...) {
 		ports = append(ports, fmt.Sprint(p))
 	}
-	i.warn("no MQTT packets found; %d of %d frames are TCP, and the ports of MQTT are %s (--port adds others)",
+	i.warn("no MQTT packets found; %d of %d frames are TCP, and the MQTT ports are %s (--port adds others)",
 		i.decoder.Segments, i.decoder.Frames, strings.Join(ports, ", "))
 }

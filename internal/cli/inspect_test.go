@@ -87,7 +87,7 @@ func TestInspectProblems(t *testing.T) {
 	f(v, "--follow 192.0.2.7", []string{"3 connections: " + refused}, []string{"lacks the TLS handshake"})
 	f(elsewhere, "", nil,
 		[]string{"192.0.2.1:8884 may be MQTT, but: encrypted", "1 connection to the port 8884 was not examined; add --port"})
-	f(v, "--follow garage", nil, []string{`no client in the capture has the identifier or address "garage"`})
+	f(v, "--follow garage", nil, []string{`no client in the capture has the ID or address "garage"`})
 
 	busy := v
 	for _, port := range []uint16{22, 22, 80, 443, 443, 5432, 1884, 8084, 8884} {

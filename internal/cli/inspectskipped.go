@@ -19,7 +19,7 @@ func (i *inspection) reportSkipped() {
 		i.printSkipped(s, "")
 	}
 	if d := i.decoder; d.Cut > 0 {
-		i.warn("the snap length of %d bytes cut %s short; capture whole frames, such as with `tcpdump -s 0`",
+		i.warn("the snap length of %d bytes truncated %s; capture whole frames, for example with `tcpdump -s 0`",
 			d.Snap, phrase.Grouped(phrase.Count(d.Cut, "frame")))
 	}
 	if n, ports := i.decoder.Unexamined(); n > 0 {

@@ -25,9 +25,9 @@ func keyCommand(p Process) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "key",
 		Short: "Manage keys for encrypted payloads",
-		Long: "Create keys for topics, and grant them to devices. Only devices with a key can read its topics, and not the broker.\n\n" +
-			"The key authority's file has all keys: keep it on one machine, and keep a copy. Each device has a file of its own, which\n" +
-			"`myelin pub`, `sub` and `rr` take with --keys. Devices get later keys as retained messages on myelin/keys/NAME.",
+		Long: "Create keys for topics and grant them to devices. Only devices with a key can read its topics; the broker cannot.\n\n" +
+			"The key authority's file holds all keys: keep it on one machine and back it up. Each device has its own file, which\n" +
+			"`myelin pub`, `sub` and `rr` read with --keys. Devices receive later keys as retained messages on myelin/keys/NAME.",
 		Example: "  myelin key new 'home/#'\n" +
 			"  myelin key grant 'home/#' phone --create phone.keys\n" +
 			"  myelin pub -t home/kitchen -m 21.5 --keys phone.keys",
@@ -43,13 +43,13 @@ type authorityFlag string
 
 func (f *authorityFlag) register(c *cobra.Command) {
 	*f = "authority.keys"
-	c.Flags().StringVar((*string)(f), "authority", string(*f), "`file` of the key authority, which has all keys")
+	c.Flags().StringVar((*string)(f), "authority", string(*f), "`file` of the key authority, which holds all keys")
 }
 
 func (f authorityFlag) open() (*encryption.Authority, error) {
 	a, err := encryption.OpenAuthority(string(f))
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, withHint(err, "`myelin key new` creates it; --authority names another file")
+		return nil, withHint(err, "`myelin key new` creates it; --authority selects another file")
 	}
 	return a, err
 }
@@ -59,7 +59,7 @@ func newKeyCommand() *cobra.Command {
 	algorithm := encryption.AES128GCM
 	c := &cobra.Command{
 		Use: "new FILTER", Short: "Create a key for the topics that match a filter", Args: WantArgs(1, 1),
-		Long: "Create a key for the topics that match a filter, and the key authority if there is none.\n" +
+		Long: "Create a key for the topics that match a filter, creating the key authority if needed.\n" +
 			"If several filters match, the most specific one applies.",
 	}
 	file.register(c)
@@ -82,15 +82,15 @@ func deviceKeyCommand() *cobra.Command {
 	var small bool
 	c := &cobra.Command{
 		Use: "device NAME", Short: "Create a device's key file on the device itself", Args: WantArgs(1, 1),
-		Long: "Create a device's file, and print its public key for `myelin key grant`. The private key never leaves the device.",
+		Long: "Create a device's key file and print its public key for `myelin key grant`. The private key never leaves the device.",
 	}
 	c.Flags().StringVar(&authority, "authority-key", "", "public `key` of the key authority, from `myelin key list`")
 	c.Flags().StringVar(&file, "keys", "", "`file` to create (default NAME.keys)")
-	c.Flags().BoolVar(&small, "x25519", false, "create a short key, which does not resist quantum computers")
+	c.Flags().BoolVar(&small, "x25519", false, "create a short key, which is not quantum-resistant")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		key, err := base64.RawURLEncoding.DecodeString(authority)
 		if err != nil || authority == "" {
-			return Usage("--authority-key is missing or damaged", "`myelin key list` prints it on the machine of the authority")
+			return Usage("--authority-key is missing or damaged", "`myelin key list` prints it on the key authority's machine")
 		}
 		d, err := encryption.NewDevice(cmp.Or(file, args[0]+".keys"), args[0], key, encryption.KeyKind(small))
 		if err != nil {
@@ -108,7 +108,7 @@ func changeCommand(p Process, c *cobra.Command, change func(a *encryption.Author
 	var file authorityFlag
 	var offline bool
 	file.register(c)
-	c.Flags().BoolVar(&offline, "offline", false, "do not publish the keys; myelin key publish does it later")
+	c.Flags().BoolVar(&offline, "offline", false, "do not publish the keys; publish them later with myelin key publish")
 	newClient(c, p, func(ctx context.Context, f *clientFlags) error {
 		a, err := file.open()
 		if err != nil {
@@ -120,7 +120,7 @@ func changeCommand(p Process, c *cobra.Command, change func(a *encryption.Author
 		}
 		if err := publishKeys(ctx, f, a); err != nil {
 			return withHint(fmt.Errorf("the keys were changed, but not published: %w", err),
-				"run `myelin key publish`; it takes a server and a login as `myelin pub` does, and needs the right to myelin/keys/#")
+				"run `myelin key publish`, with the same connection flags as `myelin pub`; it needs access to myelin/keys/#")
 		}
 		return nil
 	})
@@ -144,14 +144,14 @@ func grantKeyCommand(p Process) *cobra.Command {
 	c := &cobra.Command{
 		Use: "grant FILTER DEVICE", Short: "Grant a device the key for a topic filter", Args: WantArgs(2, 2),
 		Long: "Grant a device the key for a topic filter, and publish it.\n" +
-			"For a new device, name its public key, or create its file here and copy it to the device.",
+			"For a new device, specify its public key, or create its file here and copy it to the device.",
 		Example: "  myelin key grant 'home/#' tablet --create tablet.keys\n" +
 			"  myelin key grant 'home/#' phone",
 	}
-	c.Flags().StringVar(&public, "public-key", "", "`key` of a new device, from `myelin key device`")
-	c.Flags().StringVar(&create, "create", "", "`file` of a new device, to create here")
-	c.Flags().BoolVar(&again, "again", false, "trust the old file of a device that was revoked")
-	c.Flags().BoolVar(&small, "x25519", false, "with --create: a short key, for browsers, which does not resist quantum computers")
+	c.Flags().StringVar(&public, "public-key", "", "public `key` of a new device, from `myelin key device`")
+	c.Flags().StringVar(&create, "create", "", "create this key `file` for a new device")
+	c.Flags().BoolVar(&again, "again", false, "trust the old file of a revoked device")
+	c.Flags().BoolVar(&small, "x25519", false, "with --create: create a short key for browsers, which is not quantum-resistant")
 	return changeCommand(p, c, func(a *encryption.Authority, args []string) error {
 		WarnIgnored(c, create == "", "without --create", "x25519")
 		WarnIgnored(c, create != "", "with --create", "public-key", "again")
@@ -184,7 +184,7 @@ func rotateKeyCommand(p Process) *cobra.Command {
 	c := &cobra.Command{
 		Use: "rotate FILTER", Short: "Rotate the key for a topic filter", Args: WantArgs(1, 1),
 		Long: "Rotate the key for a topic filter.\n" +
-			"Devices use the new one after a minute, and accept messages with the old one for the time of the overlap.",
+			"Devices switch to the new key after a minute and accept the old key during the overlap period.",
 	}
 	DurationVar(c, &overlap, "overlap", "how long messages with the old key are accepted")
 	return changeCommand(p, c, func(a *encryption.Authority, args []string) error { return a.Rotate(args[0], overlap) })
@@ -193,9 +193,9 @@ func rotateKeyCommand(p Process) *cobra.Command {
 func revokeKeyCommand(p Process) *cobra.Command {
 	c := &cobra.Command{
 		Use: "revoke DEVICE [FILTER]", Short: "Revoke a device's keys", Args: WantArgs(1, 2),
-		Long: "Take the key of a filter, or all keys, from a device, and replace them at once.\n" +
-			"The device can still read what it received before. After five minutes, readers refuse all messages with the earlier\n" +
-			"keys, also retained ones: let the other devices publish their state again.",
+		Long: "Revoke a device's key for a filter, or all its keys, and rotate them immediately.\n" +
+			"The device can still read what it has already received. After five minutes, readers reject all messages that use the\n" +
+			"old keys, including retained messages, so have the other devices republish their state.",
 	}
 	return changeCommand(p, c, func(a *encryption.Authority, args []string) error {
 		return a.Revoke(args[0], strings.Join(args[1:], ""))

@@ -11,12 +11,12 @@ import (
 
 // messageProperties adds flags for the MQTT 5 properties of m. Each flag name starts with prefix, such as "will-".
 func (g FlagGroup) messageProperties(m *packet.Message, prefix string) {
-	g.Text(&m.ContentType, prefix+"content-type", "", "`type` of the payload, such as application/json")
-	g.Text(&m.ResponseTopic, prefix+"response-topic", "", "`topic` for answers")
+	g.Text(&m.ContentType, prefix+"content-type", "", "content `type` of the payload, such as application/json")
+	g.Text(&m.ResponseTopic, prefix+"response-topic", "", "response `topic`")
 	g.add(&value{kind: "text", set: func(s string) error {
 		m.Correlation = []byte(s)
 		return nil
-	}}, prefix+"correlation", "", "correlation data for answers")
+	}}, prefix+"correlation", "", "correlation data for responses")
 	g.add(&value{kind: "seconds", set: func(s string) error {
 		d, err := wholeSeconds(math.MaxUint32)(s)
 		m.Expiry = uint32(d / time.Second)
@@ -42,6 +42,6 @@ func checkTopic(name, flag string) error {
 	if topic.ValidName([]byte(name)) {
 		return nil
 	}
-	return misuse("write a topic such as home/kitchen; only subscriptions can contain + and #",
-		"%s: %q is not a topic to publish to", flag, name)
+	return misuse("use a topic such as home/kitchen; only subscriptions can contain + and #",
+		"%s: %q is not a valid topic for publishing", flag, name)
 }

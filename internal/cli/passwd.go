@@ -31,10 +31,10 @@ func passwdCommand(p Process) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "passwd FILE USER",
 		Short: "Add, update and delete users in a password file",
-		Long: "Create, change or delete a user of a password file. A new file has mode 0600.\n\n" +
+		Long: "Create, change or delete a user in a password file. A new file has mode 0600.\n\n" +
 			"The password is read twice from the terminal, from a file, or from the first line of standard input if that is not a\n" +
-			"terminal. With -b it is the last argument, which is removed from the list of processes at once.\n" +
-			"The file is replaced in one step, and a running broker reads it within seconds.",
+			"terminal. With -b it is the last argument, which is removed from the process list immediately.\n" +
+			"The file is replaced atomically, and a running broker reloads it within seconds.",
 		Example: "  myelin passwd users kitchen\n" +
 			"  myelin passwd users kitchen --password-file secret\n" +
 			"  myelin passwd users kitchen --delete\n" +
@@ -59,7 +59,7 @@ func passwdCommand(p Process) *cobra.Command {
 			}
 			created, err := auth.Edit(args[0], changes)
 			if errors.Is(err, auth.ErrNoUser) {
-				return withHint(fmt.Errorf("%s: %w", args[0], err), "names are written as in the file, up to the colon")
+				return withHint(fmt.Errorf("%s: %w", args[0], err), "enter the name as it appears in the file, up to the colon")
 			}
 			if err == nil && created {
 				_, err = fmt.Fprintf(c.ErrOrStderr(), "myelin: created %s\n", args[0])
@@ -68,12 +68,12 @@ func passwdCommand(p Process) *cobra.Command {
 		},
 	}
 	c.Flags().BoolVarP(&f.remove, "delete", "D", false, "delete the user; the broker ends its sessions")
-	c.Flags().BoolVar(&f.batch, "batch", false, "read lines USER:PASSWORD from standard input, and accept all of them or none")
-	c.Flags().BoolVar(&f.scram, "scram", false, "allow SCRAM-SHA-256 besides the password")
+	c.Flags().BoolVar(&f.batch, "batch", false, "read USER:PASSWORD lines from standard input and apply all or none")
+	c.Flags().BoolVar(&f.scram, "scram", false, "allow SCRAM-SHA-256 in addition to the password")
 	c.Flags().BoolVarP(&f.argument, "password-argument", "b", false,
-		"the password follows the user as an argument; it stays in the shell's history")
+		"take the password as an argument after the user; it stays in the shell history")
 	c.Flags().BoolVarP(&f.create, "create", "c", false, "create a new file; existing users are deleted")
-	c.Flags().BoolVarP(&f.upgrade, "upgrade", "U", false, "hash the plain-text passwords of a file")
+	c.Flags().BoolVarP(&f.upgrade, "upgrade", "U", false, "hash the plain-text passwords in a file")
 	c.Flags().StringVarP(&f.hash, "hash", "H", auth.Argon2id,
 		"`hash` for passwords: argon2id, or sha512-pbkdf2 or sha512, which Mosquitto also reads")
 	c.Flags().StringVar(&f.file, "password-file", "", "read the password from this `file`; - is standard input")
@@ -86,13 +86,13 @@ func createPasswords(file string, changes []auth.Change, warnings io.Writer) err
 	replaces := err == nil && old.Size() > 0
 	err = auth.Create(file, changes)
 	if err == nil && replaces {
-		fmt.Fprintf(warnings, "myelin: warning: -c has replaced all users of %s; leave out -c to add a user\n", file)
+		fmt.Fprintf(warnings, "myelin: warning: -c replaced all users in %s; omit -c to add a user\n", file)
 	}
 	return err
 }
 
 func (f passwdFlags) check(args []string) error {
-	const hint = "`myelin passwd --help` shows how"
+	const hint = "`myelin passwd --help` shows usage"
 	editsUsers := f.remove || f.batch || f.create
 	setsPassword := f.scram || f.argument || f.file != ""
 	switch {
@@ -105,20 +105,20 @@ func (f passwdFlags) check(args []string) error {
 	case f.create && f.remove:
 		return Usage("--create starts with an empty file, so there is no user to delete", hint)
 	case f.argument && (f.remove || f.batch || f.file != ""):
-		return Usage("-b takes the password from the command line, so it excludes --delete, --batch and --password-file", hint)
+		return Usage("-b takes the password from the command line, so it cannot be used with --delete, --batch and --password-file", hint)
 	case f.argument && len(args) != 3:
 		return Usage("passwd -b needs a file, a user and a password", hint)
 	case f.argument:
 		return nil
 	case f.batch && (f.remove || f.file != ""):
-		return Usage("--batch reads users and passwords from standard input, so it excludes --delete and --password-file", hint)
+		return Usage("--batch reads users and passwords from standard input, so it cannot be used with --delete and --password-file", hint)
 	case f.remove && (f.file != "" || f.scram):
 		return Usage("--delete needs no password", hint)
 	case f.batch && len(args) != 1:
 		return Usage("--batch accepts only the file", hint)
 	case !f.batch && len(args) > 2:
 		return Usage("passwd accepts only a file and a user",
-			"with -b the password is the third argument; otherwise you are asked for it")
+			"with -b the password is the third argument; otherwise you are prompted for it")
 	case !f.batch && len(args) != 2:
 		return Usage("passwd needs a file and a user", hint)
 	}
@@ -208,7 +208,7 @@ func askTwice(ctx context.Context, t *os.File, w io.Writer) ([]byte, error) {
 		read[i] = b
 	}
 	if string(read[0]) != string(read[1]) {
-		return nil, errors.New("the two passwords differ")
+		return nil, errors.New("the passwords do not match")
 	}
 	return read[0], nil
 }

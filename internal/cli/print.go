@@ -20,15 +20,14 @@ func (p *printFlags) register(c *cobra.Command) {
 	g := NewGroup(c, "Output")
 	g.Toggle(&p.verbose, "verbose", "v", "print the topic before the payload")
 	g.Text(&p.format, "format", "F",
-		"print in this `format`: %t topic, %p payload, %j JSON, @H:@M:@S time; `myelin help format` has them all")
-	g.Toggle(&p.json, "json", "", "print each message as one JSON object on a line")
-	g.Toggle(&p.pretty, "pretty", "", "print JSON on several lines, indented: of --json, of --jq, and of %j and %J in a format")
+		"print in this `format`: %t topic, %p payload, %j JSON, @H:@M:@S time; `myelin help format` lists all fields")
+	g.Toggle(&p.json, "json", "", "print each message as a line of JSON")
+	g.Toggle(&p.pretty, "pretty", "", "indent the JSON output of --json, --jq, and %j and %J in a format")
 	g.Text(&p.jq, "jq", "",
-		"print the result of this jq `expression` for that object, in which a JSON payload is parsed; text without "+
-			"quotes, unless with --json")
+		"apply this jq `expression` to the --json object, with JSON payloads parsed; strings are unquoted unless --json is set")
 	g.Toggle(&p.hex, "hex", "", "print the payload as a hex dump")
-	g.Toggle(&p.noNewline, "no-newline", "N", "print no line break after a message")
-	g.Toggle(&p.raw, "raw", "", "print control characters and Sparkplug B unchanged, also on a terminal")
+	g.Toggle(&p.noNewline, "no-newline", "N", "do not print a newline after each message")
+	g.Toggle(&p.raw, "raw", "", "print control characters and Sparkplug B unchanged, even on a terminal")
 	g.Exclude("format", "json", "hex")
 	g.Exclude("format", "jq", "hex")
 	g.excludeEach("verbose", "json", "hex")
@@ -67,21 +66,21 @@ func (p *printFlags) printer(f *clientFlags) (show.Printer, *jq.Filter, error) {
 	}
 	filter, err := jq.Compile(p.jq)
 	if err != nil {
-		return s, nil, misuse("such as --jq '.payload.temperature', or 'select(.topic | endswith(\"/door\"))'; "+
-			"jqlang.org/manual describes the language",
+		return s, nil, misuse("for example --jq '.payload.temperature', or 'select(.topic | endswith(\"/door\"))'; jqlang.org/manual "+
+			"describes the language",
 			"--jq: %v", err)
 	}
 	filter.Raw = !p.json
 	return s, filter, nil
 }
 
-const formatText = `-F prints this text for each message, with these parts replaced. Missing fields are empty.
+const formatText = `-F prints its argument for each message, replacing these placeholders. Missing fields are empty.
 
   %t  topic                      %p  payload
-  %x  payload in hexadecimal     %X  the same in capitals
-  %l  bytes of the payload       %q  quality of service
+  %x  payload in hexadecimal     %X  the same in upper case
+  %l  payload size in bytes      %q  quality of service
   %r  1 if it was retained       %m  packet identifier
-  %j  JSON, like mosquitto_sub   %J  the same with a payload that is JSON
+  %j  JSON, like mosquitto_sub   %J  the same with the payload as JSON
   %I  time, such as 2026-11-24T13:04:05+0100
   %U  seconds since 1970, with nanoseconds
   %%  a percent sign
@@ -98,19 +97,19 @@ const formatText = `-F prints this text for each message, with these parts repla
   \n \r \t \v \a  as in C        \0  a zero byte
   \e  escape                     \\  a backslash
 
-Between % and the letter you can write - (align left), 0 (leading zeros), a minimum width, and after a point a maximum
-width: %-20.20t is a topic in exactly twenty characters.
+Between % and the letter you can write - (align left), 0 (leading zeros), a minimum width, and after a dot a maximum
+width: %-20.20t prints the topic in exactly twenty characters.
 
-With --json each message is an object on a line:
+With --json each message is one object per line:
 
   {"time":"2026-11-24T12:04:05.123456789Z","topic":"a/b","qos":1,"retain":false,"dup":false,"id":7,"payload":"21.5"}
 
-time is the arrival in UTC. id is missing at QoS 0. A payload that is not UTF-8 is in payload_base64. MQTT 5 properties are
-in the object properties: payload_format, message_expiry, content_type, response_topic, correlation_data (or
+time is the arrival time in UTC. id is omitted at QoS 0. A payload that is not UTF-8 is in payload_base64. MQTT 5 properties are
+in the properties object: payload_format, message_expiry, content_type, response_topic, correlation_data (or
 correlation_data_base64), subscription_ids, and user, an array of objects with key and value.
 
---jq applies its expression to that object, with JSON payloads parsed. Each result is printed on a line; text has quotes
-only with --json. A message without results is neither printed nor counted. The expression may take a second per
+--jq applies its expression to that object, with JSON payloads parsed. Each result is printed on a line; strings are quoted
+only with --json. A message without results is neither printed nor counted. The expression is limited to one second per
 message, and cannot read files or the environment.
 
-On a terminal, control characters in messages are escaped, except with --raw. Those in the format work.`
+On a terminal, control characters in messages are escaped, except with --raw. Those in the format are not escaped.`

@@ -17,7 +17,7 @@ func profiled(env []string, run func() error) (err error) {
 	}
 	f, err := os.Create(name)
 	if err != nil {
-		return withHint(fmt.Errorf("create CPU profile: %w", err), "MYELIN_CPUPROFILE names the file")
+		return withHint(fmt.Errorf("create CPU profile: %w", err), "MYELIN_CPUPROFILE specifies the file")
 	}
 	if err := pprof.StartCPUProfile(f); err != nil {
 		return errors.Join(fmt.Errorf("start CPU profile: %w", err), f.Close())

@@ -113,7 +113,7 @@ func applyProperties(all []property, sinks map[string]map[string]sink) error {
 	for _, p := range all {
 		names, ok := sinks[p.packet]
 		if !ok {
-			return misuse(keysHint(sinks), "--property: this command sets no property of %q", p.packet)
+			return misuse(keysHint(sinks), "--property: this command cannot set properties for %q", p.packet)
 		}
 		set, ok := names[p.name]
 		if !ok {
@@ -127,7 +127,7 @@ func applyProperties(all []property, sinks map[string]map[string]sink) error {
 }
 
 func keysHint[V any](m map[string]V) string {
-	return "it can be " + strings.Join(slices.Sorted(maps.Keys(m)), ", ")
+	return "valid choices: " + strings.Join(slices.Sorted(maps.Keys(m)), ", ")
 }
 
 func textSink(p *string) sink {

@@ -81,7 +81,7 @@ func TestProperties(t *testing.T) {
 	f("expected a command, a property and its value", "-D", "publish", "content-type")
 	f("expected a name and a value after user-property", "-D", "publish", "user-property", "k")
 	f(`no property "colour" of publish`, "-D", "publish", "colour", "red")
-	f(`sets no property of "subscribe"`, "-D", "subscribe", "user-property", "k", "v")
+	f(`cannot set properties for "subscribe"`, "-D", "subscribe", "user-property", "k", "v")
 	f("receive-maximum of connect: expected a number from 0 to 65535", "-D", "connect", "receive-maximum", "65536")
 	f("the will has no topic", "-D", "will", "content-type", "x")
 }

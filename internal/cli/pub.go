@@ -23,7 +23,7 @@ func newPublisher(p Process) *publisher {
 		Use:   "pub",
 		Short: "Publish messages",
 		Long: "Publish one message, or one for each line of standard input, and wait until all are acknowledged.\n\n" +
-			"The flags are those of mosquitto_pub, and more. -h is the host.",
+			"Accepts the flags of mosquitto_pub, and more. -h is the host.",
 		Example: "  myelin pub -t home/kitchen -m 21.5\n" +
 			"  myelin pub -t home/kitchen -f reading.json -q 1 --content-type application/json\n" +
 			"  myelin pub -t home/kitchen -l -q 1 < readings.txt\n" +
@@ -36,7 +36,7 @@ func newPublisher(p Process) *publisher {
 	}
 	x := &publisher{}
 	g := NewGroup(c, "Message")
-	g.Text(&x.message.Topic, "topic", "t", "`topic` to publish to, if -L does not name it")
+	g.Text(&x.message.Topic, "topic", "t", "`topic` to publish to, unless given in -L")
 	Number(g, &x.message.QoS, 0, 2, "qos", "q", "quality of service")
 	g.Toggle(&x.message.Retain, "retain", "r", "retain the message")
 	x.source.register(c)
@@ -44,7 +44,7 @@ func newPublisher(p Process) *publisher {
 	g = NewGroup(c, "Output and timeout")
 	g.Toggle(&x.json, "json", "", "print one line of JSON for each acknowledgement")
 	x.wait = 30 * time.Second
-	g.Seconds(&x.wait, "wait", "W", "longest wait for an acknowledgement after the upload; 0: no limit")
+	g.Seconds(&x.wait, "wait", "W", "acknowledgement timeout, starting after the upload; 0: no limit")
 	x.clientFlags = newClient(c, p, x.run)
 	x.registerKeys(c)
 	x.registerMosquitto(c)
@@ -81,7 +81,7 @@ type result struct {
 func (x *publisher) run(ctx context.Context, f *clientFlags) error {
 	m := &x.message
 	if m.Topic = f.topicToPublish(m.Topic); m.Topic == "" {
-		return misuse("name it with -t home/kitchen, or at the end of the URL: -L mqtt://localhost/home/kitchen", "no topic to publish to")
+		return misuse("use -t home/kitchen, or append the topic to the URL: -L mqtt://localhost/home/kitchen", "no topic to publish to")
 	}
 	if err := cmp.Or(x.source.check(f), checkTopic(m.Topic, "--topic")); err != nil {
 		return err
@@ -120,7 +120,7 @@ func (x *publisher) suggestReconnect(err error) error {
 	if !ok || h.code != exitLost || !x.source.lines || x.reconnect || !offered {
 		return err
 	}
-	return withCode(exitLost, err, h.hint+"; with --reconnect, pub connects again and continues")
+	return withCode(exitLost, err, h.hint+"; with --reconnect, pub reconnects and continues")
 }
 
 // publish sends the payloads from next as fast as the server accepts them, and waits for the acknowledgements.
@@ -168,7 +168,7 @@ func (x *publisher) publish(ctx context.Context, c *client.Client, m *client.Mes
 				silence.Reset(left)
 				continue
 			}
-			return fmt.Errorf("%d of %d messages are not acknowledged within %s: %w", x.waiting, x.sent, x.wait, context.DeadlineExceeded)
+			return fmt.Errorf("%d of %d messages were not acknowledged within %s: %w", x.waiting, x.sent, x.wait, context.DeadlineExceeded)
 		case <-c.Done():
 			return x.lost(m, whyClosed(c))
 		case <-ctx.Done():
@@ -242,7 +242,7 @@ func (x *publisher) lost(m *client.Message, why error) error {
 }
 
 func (x *publisher) interrupted() error {
-	return fmt.Errorf("interrupted, %d of %d messages are not acknowledged: %w", x.waiting, x.sent, context.Canceled)
+	return fmt.Errorf("interrupted, %d of %d messages were not acknowledged: %w", x.waiting, x.sent, context.Canceled)
 }
 
 // failure returns the error of the first message that the server rejected.
@@ -253,5 +253,5 @@ func (x *publisher) failure() error {
 	if x.sent == 1 {
 		return fmt.Errorf("publish: %w", x.first)
 	}
-	return fmt.Errorf("publish: %d of %d messages failed, the first: %w", x.refused, x.sent, x.first)
+	return fmt.Errorf("publish: %d of %d messages failed; first error: %w", x.refused, x.sent, x.first)
 }

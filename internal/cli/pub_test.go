@@ -88,7 +88,7 @@ func acknowledge(p packet.Packet, c net.Conn) {
 func TestPubTimeout(t *testing.T) {
 	at := fakeBroker(t, swallow)
 	code, _, stderr := ran(t.Context(), nil, "pub", "-L", "mqtt://"+at+"/t", "-m", "x", "-q", "1", "-W", "0.05")
-	if code != exitTimeout || !strings.Contains(stderr, "1 of 1 messages are not acknowledged within 50ms") ||
+	if code != exitTimeout || !strings.Contains(stderr, "1 of 1 messages were not acknowledged within 50ms") ||
 		!strings.Contains(stderr, "hint: ") {
 		t.Errorf("exit code %d: %s", code, stderr)
 	}
@@ -194,12 +194,12 @@ func TestNoBroker(t *testing.T) {
 			t.Errorf("exit code %d, want %d and the hint %q: %s", code, want, hint, stderr)
 		}
 	}
-	f(exitTimeout, "does an MQTT server listen there?", func(c net.Conn) {
+	f(exitTimeout, "an MQTT server is listening there, or", func(c net.Conn) {
 		_, _ = io.Copy(io.Discard, c)
 		_ = c.Close()
 	}, "--connect-timeout", "0.05")
-	f(exitLost, "does an MQTT server listen there, without TLS?", func(c net.Conn) { _ = c.Close() })
-	f(exitProtocol, "does an MQTT server listen there", func(c net.Conn) {
+	f(exitLost, "an MQTT server is listening there without TLS", func(c net.Conn) { _ = c.Close() })
+	f(exitProtocol, "an MQTT server is listening there", func(c net.Conn) {
 		_, _ = io.WriteString(c, "SSH-2.0-OpenSSH_9.7\r\n")
 		_, _ = io.Copy(io.Discard, c)
 		_ = c.Close()

@@ -29,13 +29,13 @@ type sourceFlags struct {
 func (s *sourceFlags) register(c *cobra.Command) {
 	g := NewGroup(c, "Message")
 	g.Text(&s.text, "message", "m", "the `payload`")
-	g.File(&s.file, "file", "f", "`file` with the payload")
+	g.File(&s.file, "file", "f", "send the contents of this `file` as the payload")
 	g.Toggle(&s.lines, "stdin-line", "l", "send each line of standard input as a message")
 	g.Toggle(&s.stdin, "stdin-file", "s", "send all of standard input as one message")
 	g.Toggle(&s.null, "null-message", "n", "send an empty payload; with -r this deletes the retained message")
 	s.repeat = 1
-	Number(g, &s.repeat, 1, math.MaxInt32, "repeat", "", "number of times to send it")
-	g.Seconds(&s.delay, "repeat-delay", "", "pause between them")
+	Number(g, &s.repeat, 1, math.MaxInt32, "repeat", "", "number of times to send the message")
+	g.Seconds(&s.delay, "repeat-delay", "", "delay between repeats")
 	g.Exclude("message", "file", "stdin-line", "stdin-file", "null-message")
 	g.Exclude("repeat", "stdin-line")
 }
@@ -44,7 +44,7 @@ func (s *sourceFlags) check(f *clientFlags) error {
 	readsStdin := s.lines || s.stdin
 	hasPayload := f.has("message") || s.file != "" || readsStdin || s.null
 	if !hasPayload {
-		return misuse("give -m TEXT, -f FILE, -l (lines of standard input), -s (all of it) or -n (empty)", "no message to publish")
+		return misuse("use -m TEXT, -f FILE, -l (lines of standard input), -s (all of it) or -n (empty)", "no message to publish")
 	}
 	if s.delay > 0 && s.repeat == 1 && !s.lines {
 		return misuse("add --repeat, or -l", "--repeat-delay: there is nothing to repeat")

@@ -113,7 +113,7 @@ func (r *receiver) run(ctx context.Context, in intake, ended <-chan struct{}) er
 }
 
 // errEnded is returned if the client has ended. Client.Err has the reason.
-var errEnded = errors.New("the connection has ended")
+var errEnded = errors.New("the connection was closed")
 
 // batch processes m and a bounded number of messages that are already queued, and writes their output at once. done
 // reports that no more messages are needed.

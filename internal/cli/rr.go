@@ -42,10 +42,10 @@ func rrCommand(p Process) *cobra.Command {
 		Use:   "rr",
 		Short: "Send a request and print the response, or respond to requests",
 		Long: "Send a request and print the response, measure response times, or respond to requests.\n\n" +
-			"With MQTT 5 the request contains a response topic and correlation data. With MQTT 3.1.1 the answer is expected on the\n" +
-			"topic of the request followed by /response, or on that of -e.\n" +
-			"On the topic of -e, a message without correlation data also counts as an answer, unless it is retained.\n" +
-			"Exit code 27: an answer did not arrive within the time of -W.",
+			"With MQTT 5 the request contains a response topic and correlation data. With MQTT 3.1.1 the response is expected on the\n" +
+			"request topic followed by /response, or on the -e topic.\n" +
+			"On the -e topic, a message without correlation data also counts as a response, unless it is retained.\n" +
+			"Exit code 27: a response did not arrive within the -W timeout.",
 		Example: "  myelin rr -t calc/add -m '1 2'\n" +
 			"  myelin rr -t calc/add -l < sums.txt\n" +
 			"  myelin rr -t lights/all -m state -e lights/answers -C 3 -W 5\n" +
@@ -66,25 +66,25 @@ func rrCommand(p Process) *cobra.Command {
 func (x *rr) register(c *cobra.Command) {
 	m := &x.message
 	g := NewGroup(c, "Message")
-	g.Text(&m.Topic, "topic", "t", "`topic` for requests, or filter of the requests to answer")
+	g.Text(&m.Topic, "topic", "t", "request `topic`, or a filter for the requests to answer")
 	Number(g, &m.QoS, 0, 2, "qos", "q", "quality of service")
 	x.source.register(c)
 
 	g = NewGroup(c, "Responses")
 	g.Text(&x.response, "response", "e",
-		"`topic` for the answers (default: one of this client's own, or with MQTT 3.1.1 or --keys one below that of the request)")
+		"response `topic` (default: unique to this client, or below the request topic with MQTT 3.1.1 or --keys)")
 	Number(g, &x.count, 1, min(1<<31, math.MaxInt), "count", "C",
-		"answers to each request (default 1), or with --latency number of requests (default 100)")
+		"responses per request (default 1), or number of requests with --latency (default 100)")
 	g.Toggle(&x.fresh, "no-retained", "R", "ignore retained messages")
 	x.wait = 10 * time.Second
-	g.Seconds(&x.wait, "wait", "W", "longest wait for the answers to a request, or with --serve for the command; 0: forever")
+	g.Seconds(&x.wait, "wait", "W", "timeout for the responses to a request, or for the command with --serve; 0: no limit")
 
 	g = NewGroup(c, "Latency and responder modes")
-	g.Toggle(&x.latency, "latency", "", "send requests one after the other and measure the answers")
-	g.Seconds(&x.interval, "interval", "", "time between requests; 0: send the next one after each answer")
+	g.Toggle(&x.latency, "latency", "", "send requests sequentially and measure response times")
+	g.Seconds(&x.interval, "interval", "", "time between requests; 0: send the next one after each response")
 	g.Text(&x.command, "serve", "",
-		"answer each request with what this shell `command` prints, without the last line break; it gets the request "+
-			"on standard input and its topic in REQUEST_TOPIC")
+		"respond with the output of this shell `command`, minus the final newline; the request is on standard input and its topic in "+
+			"REQUEST_TOPIC")
 	g.Toggle(&x.echo, "echo", "", "answer each request with its own payload")
 	for _, n := range []string{"message", "file", "stdin-line", "stdin-file", "null-message", "response", "count", "interval"} {
 		g.Exclude("serve", n)
@@ -96,14 +96,14 @@ func (x *rr) register(c *cobra.Command) {
 	x.print.register(c)
 
 	g = NewGroup(c, "MQTT 5 properties of the request")
-	g.Text(&m.ContentType, "content-type", "", "`type` of the payload, such as application/json")
+	g.Text(&m.ContentType, "content-type", "", "content `type` of the payload, such as application/json")
 	List(g, &m.User, "NAME=VALUE", parseUser, "user-property", "", "user property; can be repeated")
 }
 
 func (x *rr) run(ctx context.Context, f *clientFlags) error {
 	m := &x.message
 	if m.Topic = f.topicToPublish(m.Topic); m.Topic == "" {
-		return misuse("name it with -t", "no topic for the requests")
+		return misuse("specify one with -t", "no topic for the requests")
 	}
 	if x.command != "" || x.echo {
 		ofRequests := []string{"repeat", "repeat-delay", "no-retained", "content-type", "user-property"}
@@ -156,7 +156,7 @@ func (x *rr) check(f *clientFlags) error {
 	if x.latency {
 		for _, n := range []string{"format", "jq", "hex", "verbose"} {
 			if f.has(n) {
-				return misuse("--json has the figures for programs", "--%s: --latency prints figures, not answers", n)
+				return misuse("use --json for machine-readable statistics", "--%s: --latency prints statistics, not responses", n)
 			}
 		}
 		if !f.has("message") && x.source.file == "" && !x.source.stdin {
@@ -167,7 +167,7 @@ func (x *rr) check(f *clientFlags) error {
 	}
 	if x.response != "" {
 		if err := topic.CheckName(x.response); err != nil {
-			return misuse("it is a topic without + and #", "--response: %v", err)
+			return misuse("use a topic without + or #", "--response: %v", err)
 		}
 	}
 	return cmp.Or(x.source.check(f), checkTopic(x.message.Topic, "--topic"))
@@ -204,7 +204,7 @@ func (x *rr) ask(
 			err := a.ask(ctx, m, func(answer *client.Received) error {
 				b, err := printer.append(ctx, nil, answer)
 				if err != nil {
-					return fmt.Errorf("print the answer: %w", err)
+					return fmt.Errorf("print the response: %w", err)
 				}
 				_, err = f.out.Write(b)
 				return err
@@ -271,9 +271,9 @@ func (a *asker) ask(ctx context.Context, m *client.Message, answer func(*client.
 	case ctx.Err() != nil:
 		return errInterrupted()
 	case patient.Err() != nil && errors.Is(err, context.DeadlineExceeded):
-		what := fmt.Sprintf("no answer to a request to %s within %s", m.Topic, a.limit.Timeout)
+		what := fmt.Sprintf("no response to a request to %s within %s", m.Topic, a.limit.Timeout)
 		if n > 0 {
-			what = fmt.Sprintf("%d of %d answers to a request to %s within %s", n, a.answers, m.Topic, a.limit.Timeout)
+			what = fmt.Sprintf("%d of %d responses to a request to %s within %s", n, a.answers, m.Topic, a.limit.Timeout)
 		}
 		return withCode(exitTimeout, fmt.Errorf("%s: %w", what, errTimeUp), a.timeoutHint(m))
 	case errors.As(err, &refused) && refused.Code == packet.NoMatchingSubscribers:
@@ -283,22 +283,22 @@ func (a *asker) ask(ctx context.Context, m *client.Message, answer func(*client.
 }
 
 func errInterrupted() error {
-	return withCode(exitInterrupted, errors.New("interrupted before all answers arrived"), "")
+	return withCode(exitInterrupted, errors.New("interrupted before all responses arrived"), "")
 }
 
 func (a *asker) timeoutHint(m *client.Message) string {
 	switch {
 	case a.ignored > 0:
-		return fmt.Sprintf("ignored %s on %s: retained, or with the correlation data of another request",
+		return fmt.Sprintf("ignored %s on %s: retained, or with the correlation data of a different request",
 			phrase.Count(a.ignored, "message"), a.response)
 	case a.in == nil:
-		return noAnswerHint(m) + ". For answers on a fixed topic, or without correlation data, name a topic with -e"
+		return noAnswerHint(m) + ". For responses on a fixed topic, or without correlation data, specify a topic with -e"
 	}
 	return noAnswerHint(m)
 }
 
 func noAnswerHint(m *client.Message) string {
-	return "does any client answer requests? `myelin rr -t " + m.Topic + " --echo` does"
+	return "check that a responder is running, or start one with `myelin rr -t " + m.Topic + " --echo`"
 }
 
 func (a *asker) exchange(ctx context.Context, m *client.Message, answer func(*client.Received) error) (n int, err error) {

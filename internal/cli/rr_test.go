@@ -31,7 +31,7 @@ func TestLatencies(t *testing.T) {
 	for i := range 1000 {
 		thousand = append(thousand, time.Duration(i+1)*time.Millisecond)
 	}
-	f(2, false, `1000 round trips, 2 without an answer
+	f(2, false, `1000 round trips, 2 without a response
 min        1.000 ms
 mean     500.500 ms
 p50      500.171 ms
@@ -43,7 +43,7 @@ max     1000.000 ms
 	f(0, true, `{"count":2,"lost":0,"max_ms":3600000.000,"mean_ms":1800000.000,"min_ms":0.000,`+
 		`"p50_ms":0.001,"p90_ms":60028.879,"p99_9_ms":60028.879,"p99_ms":60028.879}
 `, -1, time.Hour)
-	f(3, false, "0 round trips, 3 without an answer\n")
+	f(3, false, "0 round trips, 3 without a response\n")
 	f(3, true, `{"count":0,"lost":3}`+"\n")
 }
 
@@ -95,8 +95,8 @@ func TestRunCommand(t *testing.T) {
 	f("cat", "x\ny\n\n", time.Minute, "x\ny\n", "")
 	f("printf '%s' \"$REQUEST_TOPIC\"", "", time.Minute, "a/b", "")
 	f("exit 3", "", time.Minute, "", "exit status 3")
-	f("sleep 60", "", 10*time.Millisecond, "", "takes longer than 10ms")
-	f("sleep 60 & sleep 60; true", "", 10*time.Millisecond, "", "takes longer than 10ms") // children end, too
+	f("sleep 60", "", 10*time.Millisecond, "", "took longer than 10ms")
+	f("sleep 60 & sleep 60; true", "", 10*time.Millisecond, "", "took longer than 10ms") // children end, too
 	f("cat /dev/zero", "", time.Minute, "", "more than 16 MiB")
 	f("true", strings.Repeat("x", 1<<20), time.Minute, "", "") // it does not read
 }

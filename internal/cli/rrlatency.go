@@ -48,7 +48,7 @@ func (x *rr) measure(ctx context.Context, f *clientFlags, a *asker, m *client.Me
 		return err
 	}
 	if end == nil && l.lost > 0 {
-		end = withCode(exitTimeout, fmt.Errorf("%d of %d requests had no answer within %s", l.lost, count, x.wait),
+		end = withCode(exitTimeout, fmt.Errorf("%d of %d requests had no response within %s", l.lost, count, x.wait),
 			"allow more time with -W")
 	}
 	return end
@@ -123,7 +123,7 @@ func (l *latencies) text(asJSON bool) ([]byte, error) {
 		b, err := json.Marshal(object)
 		return append(b, '\n'), err
 	}
-	b := fmt.Appendf(nil, "%d round trips, %d without an answer\n", n, l.lost)
+	b := fmt.Appendf(nil, "%d round trips, %d without a response\n", n, l.lost)
 	for _, x := range l.figures() {
 		b = fmt.Appendf(b, "%-5s %10.3f ms\n", x.name, x.ms())
 	}

@@ -21,7 +21,7 @@ const maxAnswer = 16 << 20
 // answer subscribes to requests and responds to them. It runs until the command is interrupted or the client is closed.
 func (x *rr) answer(ctx context.Context, f *clientFlags) error {
 	if _, err := parseFilter(x.message.Topic); err != nil {
-		return misuse("such as -t 'calc/+'", "--topic: %v", err)
+		return misuse("for example -t 'calc/+'", "--topic: %v", err)
 	}
 	o, err := f.options()
 	if err != nil {
@@ -37,7 +37,7 @@ func (x *rr) answer(ctx context.Context, f *clientFlags) error {
 		}
 		out, err := x.runCommand(ctx, f, m)
 		if err != nil {
-			f.warn("no answer to a request to %s: %v", show.Clean(m.Topic), err)
+			f.warn("no response to a request to %s: %v", show.Clean(m.Topic), err)
 			return nil
 		}
 		return &client.Message{Payload: out, QoS: m.QoS}
@@ -48,7 +48,7 @@ func (x *rr) answer(ctx context.Context, f *clientFlags) error {
 		case <-c.Done():
 			err = whyClosed(c)
 			if h, ok := errors.AsType[*hinted](failed(err)); ok && h.code == exitLost && !f.reconnect {
-				err = withCode(exitLost, err, h.hint+"; with --reconnect, rr connects again and continues")
+				err = withCode(exitLost, err, h.hint+"; with --reconnect, rr reconnects and continues")
 			}
 		case <-ctx.Done(): // a signal is the normal end
 		}
@@ -73,7 +73,7 @@ func (x *rr) runCommand(ctx context.Context, f *clientFlags, m *client.Received)
 	err := cmd.Run()
 	switch {
 	case context.Cause(ctx) == errTimeUp:
-		return nil, fmt.Errorf("the command takes longer than %s", x.wait)
+		return nil, fmt.Errorf("the command took longer than %s", x.wait)
 	case out.full:
 		return nil, errAnswerTooLong
 	case err != nil:
@@ -99,7 +99,7 @@ func commandEnv(env []string, m *client.Received) []string {
 	return append(all, "REQUEST_TOPIC="+m.Topic, "REQUEST_CONTENT_TYPE="+m.ContentType, fmt.Sprintf("REQUEST_QOS=%d", m.QoS))
 }
 
-var errAnswerTooLong = errors.New("the command prints more than 16 MiB")
+var errAnswerTooLong = errors.New("the command printed more than 16 MiB")
 
 // limitedBuffer is a buffer whose Write fails above its limit.
 type limitedBuffer struct {

@@ -33,8 +33,8 @@ func warnOfSecrets(p Process) {
 	}
 	if len(secretsIn(append([]string{p.Name}, p.Args...))) > 0 {
 		fmt.Fprintln(p.Stderr,
-			"myelin: warning: a password on the command line stays in the shell's history, and other users may have "+
-				"seen it for a moment; see `myelin help client-config`")
+			"myelin: warning: a password on the command line stays in the shell history, and other users may have seen it briefly; see "+
+				"`myelin help client-config`")
 	}
 }
 

@@ -16,10 +16,10 @@ func serveCommand(p Process) *cobra.Command {
 		Use:   "serve",
 		Short: "Run the broker",
 		Long: "Run the broker until SIGTERM or SIGINT. A second signal kills it.\n\n" +
-			"Without configuration it listens only on tcp://localhost:1883 and ws://localhost:8083/mqtt.\n" +
-			"With --init it serves a local network, with TLS and passwords, see `myelin init`.\n" +
-			"Every flag can also be a key in the file or a variable in the environment: --limits-max-inflight is max_inflight in the\n" +
-			"section limits, and MYELIN_LIMITS_MAX_INFLIGHT. `myelin config check` reads all of them. SIGHUP reads the file again.",
+			"By default, the broker listens only on tcp://localhost:1883 and ws://localhost:8083/mqtt.\n" +
+			"With --init, it serves a local network with TLS and passwords; see `myelin init`.\n" +
+			"Every flag can also be set in the file or as an environment variable: --limits-max-inflight is max_inflight in the\n" +
+			"limits section, or MYELIN_LIMITS_MAX_INFLIGHT. `myelin config check` validates all three. SIGHUP reloads the file.",
 		Example: "  myelin serve\n" +
 			"  myelin serve --init\n" +
 			"  myelin serve --listen tcp://:1883 --listen unix:///run/myelin.sock\n" +
@@ -63,7 +63,7 @@ func serveCommand(p Process) *cobra.Command {
 	s.withKeys(c, p)
 	c.Flags().BoolVar(&link, "login-link", false, "print a login link for the web UI")
 	c.Flags().BoolVar(&initial, "init", false,
-		"use "+firstFile+" or the file of --config, write it if there is none, and print the addresses and a login link")
+		"use "+firstFile+" or the --config file, create it if missing, and print the addresses and a login link")
 	first.with(c)
 	c.SetUsageFunc(serveUsage)
 	return c

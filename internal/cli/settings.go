@@ -31,9 +31,9 @@ func (s *settings) takeFile(c *cobra.Command, args []string) error {
 	switch {
 	case len(args) == 0:
 	case c.Flags().Changed("config"):
-		return Usage("both --config and an argument name a file", "give one of them")
+		return Usage("both --config and an argument specify a file", "use only one of them")
 	case args[0] == "":
-		return Usage("the name of the file is empty", "")
+		return Usage("the file name is empty", "")
 	default:
 		s.file = args[0]
 	}

@@ -29,9 +29,9 @@ func storeCommand(p Process) *cobra.Command {
 		Use:   "store",
 		Short: "Check, back up, dump, restore and import the data directory",
 		Long: "Check, back up, dump, restore and import the data directory of a broker.\n\n" +
-			"DIR is the data directory. By default it is found as `myelin serve` does.\n" +
-			"Only restore and import write to it. The other commands also work while the broker runs, through the " +
-			"socket control.sock in the directory.",
+			"DIR is the data directory. The default is the same as for `myelin serve`.\n" +
+			"Only restore and import write to it. The other commands also work while the broker is running, through control.sock in the " +
+			"directory.",
 	}
 	return Parent(c, storeCheckCommand(p), storeDumpCommand(p), storeBackupCommand(p), storeQueuesCommand(p),
 		storeRestoreCommand(p), storeImportCommand(p))
@@ -51,7 +51,7 @@ const serviceFile = "/etc/myelin/myelin.yaml"
 func (d *dataDir) withData(c *cobra.Command, p Process) {
 	d.withFile(c, p)
 	d.service = serviceFile
-	c.Flags().StringVar(&d.data, "data", "", "data `directory` (default: that of the configuration)")
+	c.Flags().StringVar(&d.data, "data", "", "data `directory` (default: from the configuration)")
 }
 
 // onData sets up c to locate the data directory and pass it to run. If c.Use ends with [DIR], the directory may also be
@@ -78,7 +78,7 @@ func onData(c *cobra.Command, p Process, run func(dir string, args []string) err
 func (d *dataDir) find(args []string) (string, error) {
 	switch {
 	case len(args) > 0 && d.data != "":
-		return "", Usage(fmt.Sprintf("two data directories are given, %q and %q", args[0], d.data), "name one")
+		return "", Usage(fmt.Sprintf("two data directories are given, %q and %q", args[0], d.data), "specify only one")
 	case len(args) > 0:
 		return args[0], nil
 	}
@@ -119,7 +119,7 @@ func (d *dataDir) config() (config.Config, error) {
 		return d.loadToFind()
 	case errors.Is(err, fs.ErrPermission):
 		return c, withHint(fmt.Errorf("there is no directory %s, and the service's configuration cannot be read: %w", c.Data, err),
-			"run this with sudo, or name a data directory with --data")
+			"run this with sudo, or specify a data directory with --data")
 	}
 	return c, nil
 }
@@ -148,25 +148,24 @@ func storeHint(err error, dir string) error {
 	var damage *disk.DamageError
 	switch {
 	case errors.As(err, &used):
-		hint = "a program uses the directory, and this user cannot ask it " +
-			"through " + control.SocketName + ": run this as the user that the broker runs as, or stop it first; " +
-			"if a broker is just starting, repeat the command"
+		hint = "another process is using the directory, and this user cannot reach it " +
+			"through " + control.SocketName + ": run this as the broker's user, or stop it first; if a broker is just starting, try again"
 	case errors.As(err, &format):
 		hint = format.Hint()
 	case errors.As(err, &damage):
 		hint = damage.Hint()
 	case errors.Is(err, disk.ErrRestoring):
-		hint = "delete what is in " + dir + ", and restore or import again"
+		hint = "delete the contents of " + dir + ", and restore or import again"
 	case errors.Is(err, disk.ErrInCluster):
 		hint = "make a copy with `myelin store backup`, and use that"
 	case errors.Is(err, disk.ErrNoStore):
-		hint = "name the data directory of a broker"
+		hint = "specify the data directory of a broker"
 	case errors.Is(err, disk.ErrNotEmpty):
-		hint = "name a directory that does not exist yet"
+		hint = "specify a directory that does not exist yet"
 	case errors.Is(err, fs.ErrPermission):
-		hint = "run this as the user that the broker runs as"
+		hint = "run this as the broker's user"
 	case errors.Is(err, syscall.EROFS):
-		hint = "name a folder on a writable disk; from a container, download a backup with `myelin ctl broker backup-link`"
+		hint = "choose a directory on a writable disk; from a container, download a backup with `myelin ctl broker backup-link`"
 	}
 	if hint == "" {
 		return err
@@ -229,9 +228,9 @@ func withUnusedDir(ctx context.Context, dir string, notes io.Writer, f func(dir 
 	control.MatchOwner(tmp, abs) // the broker must be able to write there
 	copied := filepath.Join(tmp, "copy")
 	if err := askBackup(ctx, c, copied); err != nil {
-		return fmt.Errorf("copy the store with the broker: %w", err)
+		return fmt.Errorf("copy the store through the broker: %w", err)
 	}
-	fmt.Fprintf(notes, "myelin: note: a broker runs on %s; the command uses a copy that it has just made\n", dir)
+	fmt.Fprintf(notes, "myelin: note: a broker is running on %s; using a fresh copy of its data\n", dir)
 	return storeHint(f(copied), copied)
 }
 
@@ -239,14 +238,13 @@ func storeBackupCommand(p Process) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "backup TO",
 		Short: "Back up the data directory",
-		Long: "Copy the data directory to TO, which must not exist, or be empty. A broker can use the copy with --data.\n\n" +
-			"A running broker writes the copy itself and continues to work. The copy contains everything that was " +
-			"acknowledged before the command.\n" +
-			"On the disk of the data directory, files are linked instead of copied. TO appears when the copy is complete.\n\n" +
-			"A node of a cluster, running or stopped, gives a directory from which a single broker or a new cluster starts. " +
-			"Its files are not linked.",
+		Long: "Copy the data directory to TO, which must be empty or not exist. A broker can use the copy with --data.\n\n" +
+			"A running broker writes the copy itself and keeps serving clients. The copy contains everything that was acknowledged " +
+			"before the command.\n" +
+			"On the same disk as the data directory, files are linked instead of copied. TO appears when the copy is complete.\n\n" +
+			"A backup of a cluster node, running or stopped, can start a single broker or a new cluster. Its files are not linked.",
 		Example: "  myelin store backup /backup/monday --data /var/lib/myelin",
-		Args:    OneArgument("the directory of the copy", ""),
+		Args:    OneArgument("the backup directory", ""),
 	}
 	onData(c, p, func(dir string, args []string) error {
 		return backUp(c.Context(), p.Parts, dir, args[0], c.OutOrStdout(), c.ErrOrStderr())
@@ -260,7 +258,7 @@ func backUp(ctx context.Context, parts []part.Part, dir, to string, out, notes i
 		return err
 	}
 	for _, link := range disk.SkippedLinks(dir) {
-		fmt.Fprintf(notes, "myelin: warning: the backup lacks files behind the symbolic link %q; copy them yourself\n", link)
+		fmt.Fprintf(notes, "myelin: warning: the backup does not include files behind the symbolic link %q; copy them yourself\n", link)
 	}
 	how := "of a stopped broker"
 	if is {
@@ -290,7 +288,7 @@ func backUpNode(ctx context.Context, parts []part.Part, dir, to string, out, not
 			return p.BackUp(ctx, dir, to, out, notes)
 		}
 	}
-	return fmt.Errorf("%s belongs to a node, but this program was built without the cluster", dir)
+	return fmt.Errorf("%s belongs to a cluster node, but Myelin was built without cluster support", dir)
 }
 
 func copyStopped(ctx context.Context, dir, to string) error {

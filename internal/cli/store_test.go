@@ -126,7 +126,7 @@ func TestDumpShowsTheCatalogOnlyWithSecrets(t *testing.T) {
 	for _, c := range []struct{ args, out, notes string }{
 		{"restore -", "restored 1 record of the catalog", ""},
 		{"check", "catalog: 1 record,", ""},
-		{"dump", begin + end, "leaves out 2 lines"},
+		{"dump", begin + end, "omits 2 lines"},
 		{"dump --sessions", "", ""},
 		{"dump --secrets", begin + lines + end, ""},
 		{"dump --sessions --secrets", lines, ""},

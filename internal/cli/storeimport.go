@@ -18,21 +18,21 @@ func storeImportCommand(p Process) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "import mosquitto.db",
 		Short: "Import sessions and messages from Mosquitto",
-		Long: "Add Mosquitto's retained messages, sessions, subscriptions and queued messages to the data directory. " +
-			"Stop both brokers first.\n\n" +
+		Long: "Add Mosquitto's retained messages, sessions, subscriptions and queued messages to the data directory. Stop both brokers " +
+			"first.\n\n" +
 			"mosquitto.db is the file that Mosquitto saves with `persistence true`, usually in /var/lib/mosquitto. It is not changed.\n" +
-			"Existing sessions do not change, nor do retained messages, unless those of Mosquitto are newer.\n" +
-			"The command lists what it does not import, with the reason. After an error the data directory is as before.",
+			"Existing sessions are kept. Existing retained messages are replaced only if Mosquitto's are newer.\n" +
+			"The command lists what it skips and why. If an error occurs, the data directory is left unchanged.",
 		Example: "  myelin store import /var/lib/mosquitto/mosquitto.db\n" +
 			"  myelin store import mosquitto.db --data /var/lib/myelin",
-		Args: OneArgument("the file that Mosquitto has saved", "such as /var/lib/mosquitto/mosquitto.db"),
+		Args: OneArgument("Mosquitto's persistence file", "for example /var/lib/mosquitto/mosquitto.db"),
 	}
 	onData(c, p, func(dir string, args []string) error {
 		return importMosquitto(c.Context(), args[0], dir, o, c.OutOrStdout(), c.ErrOrStderr())
 	})
 	c.Flags().BoolVar(&o.TrustClientIDs, "trust-client-ids", false,
-		"give each session and its queue to the first client with its identifier, regardless of the user; needed "+
-			"for queues of Mosquitto 1.6.11 and older")
+		"give each session and its queue to the first client with its client ID, regardless of the user; needed for queues from "+
+			"Mosquitto 1.6.11 and older")
 	c.Flags().BoolVar(&o.SkipDamaged, "skip-damaged", false, "import the readable parts of a damaged file, and list the rest")
 	return c
 }

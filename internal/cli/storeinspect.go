@@ -24,9 +24,9 @@ func storeCheckCommand(p Process) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "check [DIR]",
 		Short: "Verify the data directory",
-		Long: "Verify the data directory: all checksums and records, and whether everything that records refer to exists.\n" +
-			"Exit code 1: there is an error.\n\n" +
-			"With --json each line is an object of the type fault (with file, or key and of, and what), and the last one is a summary.",
+		Long: "Verify the data directory: all checksums and records, and whether all references between records are valid.\n" +
+			"Exit code 1: an error was found.\n\n" +
+			"With --json each line is an object of type fault (with file, or key and of, and what), and the last one is a summary.",
 		Example: "  myelin store check /var/lib/myelin",
 		Args:    WantArgs(0, 1),
 	}
@@ -35,7 +35,7 @@ func storeCheckCommand(p Process) *cobra.Command {
 			return check(c.Context(), p.Parts, dir, at, asJSON, c.OutOrStdout())
 		})
 	})
-	c.Flags().BoolVar(&asJSON, "json", false, "JSON lines, for programs")
+	c.Flags().BoolVar(&asJSON, "json", false, "print JSON lines")
 	return c
 }
 
@@ -58,7 +58,7 @@ func check(ctx context.Context, parts []part.Part, dir, at string, asJSON bool, 
 		fmt.Fprint(w, faultText(f))
 	}
 	sum, err := disk.Check(ctx, at, nil, report)
-	hint := cmp.Or(sum.Hint, "restore these files of the history from a backup, or go on without them; the rest is intact")
+	hint := cmp.Or(sum.Hint, "restore these history files from a backup, or continue without them; the rest is intact")
 	for _, p := range parts {
 		if err != nil || p.CheckData == nil {
 			continue
@@ -94,17 +94,17 @@ func printSummary(w io.Writer, dir string, s disk.Summary) {
 		phrase.Count(s.Inbound, "identifier"), phrase.Count(s.Outbound, "message"))
 	fmt.Fprintf(w, "%s with %d bytes\n", phrase.Count(s.Retained, "retained message"), s.RetainedBytes)
 	if s.Records+s.AuditEntries > 0 {
-		fmt.Fprintf(w, "catalog: %s, and the audit trail of %s\n",
+		fmt.Fprintf(w, "catalog: %s, and an audit trail of %s\n",
 			phrase.Count(s.Records, "record"), phrase.Count(s.AuditEntries, "change"))
 	}
 	if s.Torn > 0 {
-		fmt.Fprintf(w, "%s at the end of a log were cut off by a crash; none of them was acknowledged\n", phrase.Count(s.Torn, "byte"))
+		fmt.Fprintf(w, "%s at the end of a log were truncated by a crash; none of them was acknowledged\n", phrase.Count(s.Torn, "byte"))
 	}
 	if s.Leftovers > 0 {
 		fmt.Fprintf(w, "%s of ended sessions and delivered messages, which the broker will delete\n", phrase.Count(s.Leftovers, "record"))
 	}
 	if s.Faults == 0 {
-		fmt.Fprintln(w, "no fault was found")
+		fmt.Fprintln(w, "no faults found")
 	}
 }
 
@@ -116,15 +116,15 @@ func storeDumpCommand(p Process) *cobra.Command {
 		Short: "Dump sessions, queues and retained messages as JSON lines",
 		Long: "Write the contents of the data directory as JSON lines. Each object has a type:\n\n" +
 			"  session   a session: subscriptions, expiry, will, QoS 2 state, size of its queue\n" +
-			"  queued    a message that waits for a session, or is in flight to its client\n" +
+			"  queued    a message queued for a session, or is in flight to its client\n" +
 			"  retained  a retained message\n" +
 			"  catalog   a stored user, role, token or key, or an audit entry; only with --secrets\n" +
 			"  fault     unreadable data, also reported on standard error; the exit code is then 1\n" +
-			"  begin     the first line of a dump of everything\n" +
-			"  end       its last line, without which `myelin store restore` refuses it\n\n" +
-			"The queued messages of a session are in order; those of several sessions are mixed.\n" +
-			"The payload is in payload if it is UTF-8, else in payload_base64. Times are in UTC, sizes in bytes, " +
-			"expiry and delay in seconds.",
+			"  begin     the first line of a full dump\n" +
+			"  end       the last line of a full dump, required by `myelin store restore`\n\n" +
+			"Each session's queued messages are in order, but different sessions are interleaved.\n" +
+			"The payload is in payload if it is UTF-8, else in payload_base64. Times are in UTC, sizes in bytes, expiry and delay in " +
+			"seconds.",
 		Example: "  myelin store dump --sessions\n" +
 			"  myelin store dump /var/lib/myelin --queues --client sensor-7",
 		Args: WantArgs(0, 1),
@@ -142,11 +142,11 @@ func storeDumpCommand(p Process) *cobra.Command {
 			return dump(c.Context(), at, parts, secrets, c.OutOrStdout(), c.ErrOrStderr())
 		})
 	})
-	c.Flags().BoolVar(&parts.Sessions, "sessions", false, "sessions; without this and the next two: everything")
+	c.Flags().BoolVar(&parts.Sessions, "sessions", false, "dump sessions; without this flag or the next two, dump everything")
 	c.Flags().BoolVar(&parts.Queues, "queues", false, "queued messages")
-	c.Flags().BoolVar(&parts.Retained, "retained", false, "the retained messages")
-	c.Flags().BoolVar(&secrets, "secrets", false, "also the catalog: stored users with their password hashes, roles, tokens and keys")
-	c.Flags().StringVar(&parts.ClientID, "client", "", "only the session and queue of this client `identifier`")
+	c.Flags().BoolVar(&parts.Retained, "retained", false, "dump retained messages")
+	c.Flags().BoolVar(&secrets, "secrets", false, "include the catalog: stored users with their password hashes, roles, tokens and keys")
+	c.Flags().StringVar(&parts.ClientID, "client", "", "dump only the session and queue for this client `identifier`")
 	return c
 }
 
@@ -190,14 +190,14 @@ func dump(ctx context.Context, dir string, parts disk.Parts, secrets bool, out, 
 		fmt.Fprintf(notes, "myelin: note: nothing was found for the client %q; --sessions alone lists all\n", parts.ClientID)
 	}
 	if leftOut > 0 {
-		fmt.Fprintf(notes, "myelin: note: the dump leaves out %s with stored users, roles, tokens and keys; --secrets includes them\n",
+		fmt.Fprintf(notes, "myelin: note: the dump omits %s with stored users, roles, tokens and keys; --secrets includes them\n",
 			phrase.Count(leftOut, "line"))
 	}
 	if err != nil || faults == 0 {
 		return err
 	}
-	return withHint(fmt.Errorf("%s is damaged: %s; the dump has what could be read", dir, phrase.Count(faults, "fault")),
-		"`myelin store restore` makes a new data directory from the dump")
+	return withHint(fmt.Errorf("%s is damaged: %s; the dump contains the readable data", dir, phrase.Count(faults, "fault")),
+		"`myelin store restore` creates a new data directory from the dump")
 }
 
 // faultText formats a fault as a line of text.
@@ -231,8 +231,7 @@ func storeQueuesCommand(p Process) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "queues [DIR]",
 		Short: "Show the sessions with the largest queues",
-		Long: "List the sessions with the largest queues: messages that wait, or are in flight, and the bytes of " +
-			"their topics and payloads.\n" +
+		Long: "List the sessions with the largest queues: queued and in-flight messages, and the size of their topics and payloads.\n" +
 			"A message counts once for each session.",
 		Example: "  myelin store queues --sort messages --limit 5",
 		Args:    WantArgs(0, 1),
@@ -240,10 +239,10 @@ func storeQueuesCommand(p Process) *cobra.Command {
 	onData(c, p, func(dir string, _ []string) error {
 		sort = strings.ToLower(sort)
 		if sort != "bytes" && sort != "messages" {
-			return Usage(fmt.Sprintf("--sort: %q is not a valid choice", sort), "write bytes or messages")
+			return Usage(fmt.Sprintf("--sort: %q is not a valid choice", sort), "use bytes or messages")
 		}
 		if limit < 1 || limit > 10_000 {
-			return Usage(fmt.Sprintf("--limit: %d is out of range", limit), "write 1 to 10000")
+			return Usage(fmt.Sprintf("--limit: %d is out of range", limit), "use 1 to 10000")
 		}
 		q, live, err := largestQueues(c.Context(), dir, limit, sort)
 		if err != nil {
@@ -254,7 +253,7 @@ func storeQueuesCommand(p Process) *cobra.Command {
 		}
 		return printQueues(c.OutOrStdout(), q, live)
 	})
-	c.Flags().BoolVar(&asJSON, "json", false, "one JSON object, for programs")
+	c.Flags().BoolVar(&asJSON, "json", false, "print one JSON object")
 	c.Flags().IntVar(&limit, "limit", limit, "number of `sessions`, 1 to 10000")
 	c.Flags().StringVar(&sort, "sort", sort, "sort by `bytes` or messages")
 	return c

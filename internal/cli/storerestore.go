@@ -18,14 +18,13 @@ func storeRestoreCommand(p Process) *cobra.Command {
 		Use:   "restore DUMP",
 		Short: "Create a data directory from a dump",
 		Long: "Create a data directory from the output of `myelin store dump` in the file DUMP; - is standard input.\n\n" +
-			"The directory must not exist, or be empty. It gets the sessions with their users, subscriptions, wills, " +
-			"queues and QoS 2 state, and the retained messages. A dump with --secrets also has the stored users, " +
-			"roles, tokens and keys.\n" +
-			"An invalid line stops the command with its number and the cause, and leaves the directory empty. " +
-			"So does a dump that is empty or truncated.",
+			"The directory must be empty or not exist. The command restores the sessions with their users, subscriptions, wills, queues " +
+			"and QoS 2 state, and the retained messages. A dump made with --secrets also restores stored users, roles, tokens and keys.\n" +
+			"If a line is invalid, the command reports its number and the cause, and leaves the directory empty. An empty or truncated " +
+			"dump also fails this way.",
 		Example: "  myelin store dump /var/lib/damaged --secrets > dump.jsonl\n" +
 			"  myelin store restore dump.jsonl --data /var/lib/restored",
-		Args: OneArgument("the file of the dump", ""),
+		Args: OneArgument("the dump file", ""),
 	}
 	onData(c, p, func(dir string, args []string) error {
 		if args[0] == "-" {
@@ -51,7 +50,7 @@ func restore(ctx context.Context, dir string, dump io.Reader, out, notes io.Writ
 			phrase.Count(n.Faults, "line"))
 	}
 	if n.Missing > 0 {
-		fmt.Fprintf(notes, "myelin: note: %s queued for these sessions are missing in the dump\n", phrase.Count(n.Missing, "message"))
+		fmt.Fprintf(notes, "myelin: note: %s queued for these sessions are missing from the dump\n", phrase.Count(n.Missing, "message"))
 	}
 	_, err = fmt.Fprintf(out, "%s: restored %s with %s, %s queued %s, and %s\n", dir,
 		phrase.Count(n.Sessions, "session"), phrase.Count(n.Subscriptions, "subscription"),

@@ -55,10 +55,10 @@ func newSubscriber(p Process) *clientFlags {
 		Use:   "sub",
 		Short: "Subscribe and print messages",
 		Long: "Subscribe to topics and print the messages, until -C, -W or a signal ends the command.\n" +
-			"If the connection breaks, it connects and subscribes again. If the first connection fails, the command ends.\n\n" +
-			"QoS 1 and 2 messages are acknowledged after they are printed. If the output is closed, the rest is delivered again to a\n" +
+			"If the connection is lost, the command reconnects and resubscribes. If the first connection fails, it exits.\n\n" +
+			"QoS 1 and 2 messages are acknowledged after they are printed. If the output is closed, the rest are redelivered to a\n" +
 			"client with -c and -i.\n" +
-			"Exit code 0: done; 27: the time of -W passed before -C messages arrived.",
+			"Exit code 0: done; 27: the -W timeout expired before -C messages arrived.",
 		Example: "  myelin sub -t 'home/+/temperature' -v\n" +
 			"  myelin sub -t 'home/#' -T 'home/door/#' -q 1\n" +
 			"  myelin sub -t home/door -C 1 -W 10\n" +
@@ -77,7 +77,7 @@ func newSubscriber(p Process) *clientFlags {
 	f.registerMosquitto(c)
 	f.reconnect = true
 	NewGroup(c, "Server").add(boolValue(&f.reconnect, false), "no-reconnect", "",
-		"exit with code 7 when the connection breaks, instead of connecting again")
+		"exit with code 7 when the connection is lost, instead of reconnecting")
 	f.sinks = map[string]map[string]sink{
 		"subscribe":   {"user-property": userSink(&s.user), "subscription-identifier": numberSink(&s.id, 268_435_455)},
 		"unsubscribe": {"user-property": userSink(&s.dropUser)},
@@ -88,25 +88,25 @@ func newSubscriber(p Process) *clientFlags {
 func (s *sub) register(c *cobra.Command) {
 	g := NewGroup(c, "Subscriptions")
 	List(g, &s.topics, "filter", parseFilter, "topic", "t", "topic filter, such as home/+/door or home/#; can be repeated")
-	Number(g, &s.qos, 0, 2, "qos", "q", "highest quality of service to receive")
+	Number(g, &s.qos, 0, 2, "qos", "q", "maximum QoS to receive")
 	List(g, &s.drop, "filter", parseFilter, "unsubscribe", "U", "remove this subscription from the session; can be repeated")
-	g.Toggle(&s.noLocal, "no-local", "", "no messages from this client itself (MQTT 5)")
-	g.Toggle(&s.asPublished, "retain-as-published", "", "leave the retain flag as the publisher set it (MQTT 5)")
+	g.Toggle(&s.noLocal, "no-local", "", "do not receive this client's own messages (MQTT 5)")
+	g.Toggle(&s.asPublished, "retain-as-published", "", "keep the retain flag as published (MQTT 5)")
 	g.Choice(&s.retainHandling, []string{"always", "new", "never"}, "retain-handling", "",
-		"when retained messages are sent: at each subscription, at a new one, never (MQTT 5)")
+		"when retained messages are sent: on every subscribe, for new subscriptions only, or never (MQTT 5)")
 
 	g = NewGroup(c, "Message selection")
-	List(g, &s.without, "filter", parsePlainFilter, "filter-out", "T", "no messages that match this filter; can be repeated")
-	g.Toggle(&s.fresh, "no-retained", "R", "no retained messages")
-	g.Toggle(&s.retainedOnly, "retained-only", "", "only retained messages; the first other message ends the command")
-	g.Toggle(&s.removeRetained, "remove-retained", "", "delete the retained messages that arrive, except those of -T")
+	List(g, &s.without, "filter", parsePlainFilter, "filter-out", "T", "ignore messages that match this filter; can be repeated")
+	g.Toggle(&s.fresh, "no-retained", "R", "ignore retained messages")
+	g.Toggle(&s.retainedOnly, "retained-only", "", "print only retained messages, and exit at the first non-retained message")
+	g.Toggle(&s.removeRetained, "remove-retained", "", "delete the retained messages received, except those matching -T")
 	s.share = 100
 	g.add(&value{
 		kind: "percent",
 		set: func(text string) error {
 			n, err := strconv.ParseFloat(text, 64)
 			if err != nil || !(n > 0 && n <= 100) {
-				return Expected("a number above 0, and 100 at most", text)
+				return Expected("a number above 0 and up to 100", text)
 			}
 			s.share = n
 			return nil
@@ -121,12 +121,12 @@ func (s *sub) register(c *cobra.Command) {
 	s.print.register(c)
 
 	g = NewGroup(c, "Table")
-	g.Toggle(&s.watch, "watch", "", "show a table of topics with their last value, age, number and rate, drawn in place on a terminal")
+	g.Toggle(&s.watch, "watch", "", "show a table of topics with their last value, age, count and rate, updated in place on a terminal")
 	s.sort = "topic"
 	s.interval = time.Second
 	s.rows = 1000
-	g.Choice(&s.sort, []string{"topic", "rate"}, "sort", "", "how the table is sorted")
-	g.Seconds(&s.interval, "interval", "", "time between two tables")
+	g.Choice(&s.sort, []string{"topic", "rate"}, "sort", "", "sort order of the table")
+	g.Seconds(&s.interval, "interval", "", "table refresh interval")
 	Number(g, &s.rows, 1, 100_000, "topics", "", "maximum number of topics in the table; others are counted together")
 	g.excludeEach("watch", "verbose", "format", "json", "hex", "no-newline", "raw")
 }
@@ -148,24 +148,24 @@ func parsePlainFilter(s string) (string, error) {
 // check returns an error for flags that contradict each other.
 func (s *sub) check(f *clientFlags) error {
 	if len(s.topics) == 0 && len(s.drop) == 0 && !f.keepSession {
-		return misuse("name one with -t, such as -t 'home/#'", "no topic to subscribe to")
+		return misuse("specify one with -t, such as -t 'home/#'", "no topic to subscribe to")
 	}
 	if v := f.direct.Version; v != 0 && v != packet.V5 {
 		for _, n := range []string{"no-local", "retain-as-published", "retain-handling"} {
 			if f.has(n) {
-				return misuse("leave it out, or use -V 5", "--%s: it needs MQTT 5", n)
+				return misuse("omit it, or use -V 5", "--%s: needs MQTT 5", n)
 			}
 		}
 	}
 	for _, t := range s.topics {
 		if x, err := topic.ParseFilter(t); err == nil && x.Shared() && s.noLocal {
-			return misuse("leave one of them out", "--no-local: not allowed with the shared subscription %s", t)
+			return misuse("remove one of them", "--no-local: not allowed with the shared subscription %s", t)
 		}
 	}
 	WarnIgnored(f.command, !s.watch, "without --watch", "sort", "interval", "topics")
 	WarnIgnored(f.command, s.watch, "with --watch", "remove-retained")
 	if s.interval < 10*time.Millisecond {
-		return misuse("use a longer one, such as 1", "--interval: it must be at least 0.01 seconds")
+		return misuse("use a longer interval, such as 1", "--interval: must be at least 0.01 seconds")
 	}
 	return nil
 }
@@ -179,7 +179,7 @@ var (
 func (s *sub) run(ctx context.Context, f *clientFlags) error {
 	if t := f.urlTopic(); t != "" {
 		if _, err := parseFilter(t); err != nil {
-			return misuse("the topic follows the first / of the URL", "--url: %v", err)
+			return misuse("the topic follows the first / in the URL", "--url: %v", err)
 		}
 		s.topics = append(s.topics, t)
 	}
@@ -246,13 +246,13 @@ func reportReconnects(o *client.Options, w io.Writer, stop context.CancelCauseFu
 		switch {
 		case e.State == client.Connected && broken:
 			broken = false
-			fmt.Fprintln(w, "myelin: connected again")
+			fmt.Fprintln(w, "myelin: reconnected")
 		case e.State != client.Waiting:
 		case errors.As(e.Err, &refused) && refused.Permanent(), refusedByAPI(e.Err):
 			stop(e.Err)
 		case !broken:
 			broken = true
-			fmt.Fprintf(w, "myelin: warning: connection lost (%s), connecting again; --no-reconnect ends the program instead\n",
+			fmt.Fprintf(w, "myelin: warning: connection lost (%s), reconnecting; use --no-reconnect to exit instead\n",
 				show.Clean(fmt.Sprint(e.Err)))
 		}
 	}
@@ -328,7 +328,7 @@ func (s *sub) listen(
 				QoS:    packet.AtLeastOnce,
 			}, func(_ client.Receipt, err error) {
 				if err != nil && ctx.Err() == nil {
-					stop(fmt.Errorf("remove the retained message of %s: %w", show.Clean(topic), err))
+					stop(fmt.Errorf("remove the retained message on %s: %w", show.Clean(topic), err))
 				}
 			})
 		}
@@ -343,9 +343,9 @@ func (s *sub) verdict(ctx context.Context, err error, c *client.Client, count in
 	case err == nil || errors.Is(err, errSubscribed):
 		return nil
 	case errors.Is(err, errTimeUp):
-		what := fmt.Sprintf("the time of %s has passed, %d messages arrived", s.wait, count)
+		what := fmt.Sprintf("timed out after %s, %d messages arrived", s.wait, count)
 		if s.count > 0 {
-			what = fmt.Sprintf("the time of %s has passed, %d of %d messages arrived", s.wait, count, s.count)
+			what = fmt.Sprintf("timed out after %s, %d of %d messages arrived", s.wait, count, s.count)
 		}
 		return withCode(exitTimeout, errors.New(what), "")
 	case errors.Is(err, errEnded):

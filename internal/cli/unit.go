@@ -117,10 +117,10 @@ func checkAsService(ctx context.Context, file string, stderr io.Writer) error {
 		return nil
 	}
 	if len(verdict) == 0 { // the command has not run
-		fmt.Fprintf(stderr, "myelin: warning: the restrictions of the unit are not checked: systemd-run: %v\n%s", err, &faults)
+		fmt.Fprintf(stderr, "myelin: warning: the unit's restrictions were not checked: systemd-run: %v\n%s", err, &faults)
 		return nil
 	}
 	fmt.Fprint(stderr, &faults)
 	err = errors.New("the service cannot use this configuration")
-	return withCode(check.ProcessState.ExitCode(), err, "`--user "+user+"` checks without the restrictions of the unit")
+	return withCode(check.ProcessState.ExitCode(), err, "`--user "+user+"` checks without the unit's restrictions")
 }

@@ -252,7 +252,7 @@ func (e *env) run(ctx context.Context, r row) Finding {
 		f.Detail = t.err.Error()
 		if limited.Err() != nil || f.Took >= e.o.Timeout { // a socket may notice the deadline before the context does
 			f.Status = Unknown
-			f.Detail = fmt.Sprintf("not done after %v", e.o.Timeout)
+			f.Detail = fmt.Sprintf("timed out after %v", e.o.Timeout)
 		}
 	}
 	if f.Status == Broken {
@@ -260,7 +260,7 @@ func (e *env) run(ctx context.Context, r row) Finding {
 	}
 	if left := t.client.Cleanup(ctx); left != nil {
 		text := strings.ReplaceAll(left.Error(), "\n", ", ")
-		f.Detail = strings.TrimPrefix(f.Detail+"; could not tidy up: "+text, "; ")
+		f.Detail = strings.TrimPrefix(f.Detail+"; cleanup failed: "+text, "; ")
 	}
 	f.Detail = phrase.Shorten(f.Detail, longDetail)
 	return f

@@ -247,7 +247,7 @@ func TestTimeLimit(t *testing.T) {
 			if f.Status == Kept && f.Took < limit {
 				continue // a repetition has a limit that is long enough for this check
 			}
-			if want := "not done after " + limit.String(); f.Status != Unknown || f.Detail != want {
+			if want := "timed out after " + limit.String(); f.Status != Unknown || f.Detail != want {
 				t.Fatalf("%s: got %s: %s; want unknown: %s", name, f.Status, f.Detail, want)
 			}
 		}

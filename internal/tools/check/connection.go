@@ -152,7 +152,7 @@ func keepAlive(t *trial) {
 	t.require(took >= keep, "%s after %s of silence, the keep-alive is %d s", end.How(), short(took), seconds)
 	t.setDetail("%d s: %s after %s", seconds, end.How(), short(took))
 	if took > keep*3/2+time.Second {
-		t.also("it should be %s", short(keep*3/2))
+		t.also("expected %s", short(keep*3/2))
 	}
 	t.value("closed_after_ms", millis(took))
 }
@@ -179,7 +179,7 @@ func clientIDEmpty(t *trial) {
 func takeover(t *trial) {
 	old := t.clean()
 	c := t.connect(packet.Connect{ClientID: old.raw.ID, CleanStart: true})
-	end := old.awaitClose("a second connection with its client identifier")
+	end := old.awaitClose("a second connection with the same client ID")
 	if t.version >= packet.V5 && (end.Disconnect == nil || end.Disconnect.Code != packet.SessionTakenOver) {
 		t.conclude(Broken, "the first connection: %s, not DISCONNECT %v", end.How(), packet.SessionTakenOver)
 	}

@@ -42,7 +42,7 @@ func TestBroken(t *testing.T) {
 			"qos-granted", "QoS 2 arrives",
 			faulty.OnSubscribe(func(_ *packet.Subscribe, f *packet.Subscription) { f.Options = f.Options&^3 | 2 }),
 		},
-		{"exactly-once", "arrives twice", faulty.On(true, packet.PUBLISH, func(_ *faulty.Wire, b []byte) [][]byte {
+		{"exactly-once", "arrived twice", faulty.On(true, packet.PUBLISH, func(_ *faulty.Wire, b []byte) [][]byte {
 			var p packet.Publish
 			if p.Parse(b, 2, packet.V5) != nil {
 				return [][]byte{b}
@@ -50,7 +50,7 @@ func TestBroken(t *testing.T) {
 			again := packet.AppendPublish(nil, &p, packet.V5, packet.PublishOpts{QoS: 2, ID: p.ID + 1000})
 			return [][]byte{b, again}
 		})},
-		{"order", "came where", faulty.On(true, packet.PUBLISH, func(w *faulty.Wire, b []byte) [][]byte {
+		{"order", "arrived instead of", faulty.On(true, packet.PUBLISH, func(w *faulty.Wire, b []byte) [][]byte {
 			w.Count++
 			if w.Count == 5 {
 				w.Held = b
@@ -83,7 +83,7 @@ func TestBroken(t *testing.T) {
 			faulty.OnSubscribe(func(_ *packet.Subscribe, f *packet.Subscription) { f.Options &^= packet.RetainAsPublished }),
 		},
 
-		{"wildcard-plus", "got the message of", faulty.OnSubscribe(func(_ *packet.Subscribe, f *packet.Subscription) {
+		{"wildcard-plus", "received a message on", faulty.OnSubscribe(func(_ *packet.Subscribe, f *packet.Subscription) {
 			f.Filter = strings.ReplaceAll(f.Filter, "+/b", "#")
 		})},
 		{"wildcard-hash", "did not arrive", faulty.OnSubscribe(func(_ *packet.Subscribe, f *packet.Subscription) {
@@ -104,7 +104,7 @@ func TestBroken(t *testing.T) {
 		})},
 		{"no-local", `"own"`, faulty.OnSubscribe(func(_ *packet.Subscribe, f *packet.Subscription) { f.Options &^= packet.NoLocal })},
 		{"identifiers", "identifiers [] in 1", faulty.OnSubscribe(func(s *packet.Subscribe, _ *packet.Subscription) { s.SubID = 0 })},
-		{"shared", "should get 40", faulty.OnSubscribe(func(_ *packet.Subscribe, f *packet.Subscription) {
+		{"shared", "should receive 40", faulty.OnSubscribe(func(_ *packet.Subscribe, f *packet.Subscription) {
 			if name, ok := strings.CutPrefix(f.Filter, "$share/"); ok {
 				_, f.Filter, _ = strings.Cut(name, "/")
 			}
@@ -119,7 +119,7 @@ func TestBroken(t *testing.T) {
 			}
 			return [][]byte{b}
 		}},
-		{"session-receive", "arrives twice", func(w *faulty.Wire, fromServer bool, b []byte) [][]byte {
+		{"session-receive", "arrived twice", func(w *faulty.Wire, fromServer bool, b []byte) [][]byte {
 			// The message is different after the reconnect.
 			present := fromServer && packet.FrameType(b) == packet.CONNACK && b[2]&1 == 1
 			if w.Back = w.Back || present; w.Back && !fromServer && packet.FrameType(b) == packet.PUBLISH {
@@ -135,13 +135,13 @@ func TestBroken(t *testing.T) {
 		{"clean-start", "session present", faulty.OnConnect(func(k *packet.Connect) { k.CleanStart = false })},
 
 		{"will", "did not arrive", faulty.OnConnect(func(k *packet.Connect) { k.Will = nil })},
-		{"will-discarded", "comes after a DISCONNECT", faulty.Lose(false, packet.DISCONNECT)},
+		{"will-discarded", "arrived after a DISCONNECT", faulty.Lose(false, packet.DISCONNECT)},
 		{"will-retained", "did not arrive", faulty.OnConnect(func(k *packet.Connect) {
 			if k.Will != nil {
 				k.Will.Retain = false
 			}
 		})},
-		{"will-delay", "the will comes", faulty.OnConnect(func(k *packet.Connect) {
+		{"will-delay", "the will arrived", faulty.OnConnect(func(k *packet.Connect) {
 			if k.Will != nil {
 				k.Will.Delay = 0
 			}

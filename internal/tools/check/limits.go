@@ -73,7 +73,7 @@ func (p *pair) delivers(m *packet.Message) bool {
 	}
 	if !came {
 		t.require(t.version < packet.V5 || m.QoS == 0,
-			"a message of %d bytes on a topic of %d was acknowledged, and did not arrive", len(m.Payload), len(m.Topic))
+			"a message of %d bytes on a topic of %d bytes was acknowledged but did not arrive", len(m.Payload), len(m.Topic))
 		return refused("dropped silently", 0)
 	}
 	return true
@@ -182,7 +182,7 @@ func longest(t *trial, unit string, base, high, room int, name func(int) string)
 	end := "the protocol's maximum"
 	if room < high {
 		high = max(room, 1)
-		end = "the most that fits into the Maximum Packet Size"
+		end = "the most that fits in the Maximum Packet Size"
 	}
 	p := pair{t: t}
 	n := search(0, high, func(n int) bool { return p.delivers(message(t.qos(1), t.topic(name(n)), "m")) })
@@ -223,7 +223,7 @@ func longestClientID(t *trial) {
 	if highest := t.connack.MaxPacket; highest != nil && *highest < 66<<10 {
 		// The rest of a CONNECT is short, apart from the credentials.
 		high = max(int(*highest)-64-len(t.o.Username)-len(t.o.Password), lowest)
-		end = "the most that fits into the Maximum Packet Size"
+		end = "the most that fits in the Maximum Packet Size"
 	}
 	n := search(lowest, high, works)
 	if n < high {

@@ -86,7 +86,7 @@ func requireSame(t *trial, got *packet.Publish, want *packet.Message) {
 	t.require(bytes.Equal(got.Payload(), want.Payload), "payload %.40q of %d bytes where %.40q of %d was published",
 		got.Payload(), len(got.Payload()), want.Payload, len(want.Payload))
 	t.require(got.QoS() == want.QoS, "QoS %d where QoS %d was published and granted", got.QoS(), want.QoS) // [MQTT-3.8.4-8]
-	t.require(!got.Dup(), "DUP is set on a message that came for the first time")                          // [MQTT-3.3.1-3]
+	t.require(!got.Dup(), "DUP is set on the first delivery of a message")                                 // [MQTT-3.3.1-3]
 	t.require(!got.Retain(), "RETAIN is set on a message that was not retained")                           // [MQTT-3.3.1-12]
 }
 
@@ -119,7 +119,7 @@ func exactlyOnce(t *trial) {
 	pub.release(id)
 	pub.release(id) // [MQTT-4.3.3-11]
 	sub.expect("once")
-	sub.expectSilence("a message of QoS 2 that was sent twice arrives twice")
+	sub.expectSilence("a QoS 2 message that was sent twice arrived twice")
 }
 
 // order checks the order of a series of messages at each QoS [MQTT-4.6.0-5].
@@ -139,7 +139,7 @@ func order(t *trial) {
 				return fmt.Errorf("after %d of %d messages at QoS %d: %w", len(got), n, q, err)
 			}
 			for i, m := range got {
-				t.require(string(m.Payload()) == fmt.Sprint(i), "at QoS %d message %.20s came where %d was next", q, m.Payload(), i)
+				t.require(string(m.Payload()) == fmt.Sprint(i), "at QoS %d message %.20s arrived instead of %d", q, m.Payload(), i)
 			}
 			return nil
 		})
@@ -208,7 +208,7 @@ func requestResponse(t *trial) {
 func messageExpiry(t *trial) {
 	t.needV5()
 	if t.qos(1) == 0 {
-		t.conclude(Skipped, "without QoS 1 no message waits")
+		t.conclude(Skipped, "without QoS 1 messages are not queued")
 	}
 	const long, least = 100, 2
 	sub := t.durable()

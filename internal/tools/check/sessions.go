@@ -14,7 +14,7 @@ const sessionExpiry = 300
 // durable connects with a new session that outlives its connection.
 func (t *trial) durable() *conn {
 	c := t.connect(packet.Connect{SessionExpiry: sessionExpiry})
-	t.require(!c.sessionPresent(), "a session is present for a client identifier that was never used")
+	t.require(!c.sessionPresent(), "a session is present for a client ID that was never used")
 	if valueOr(c.raw.Connack.SessionExpiry, sessionExpiry) == 0 {
 		t.conclude(Absent, "no session outlives its connection: CONNACK has Session Expiry Interval 0")
 	}
@@ -24,7 +24,7 @@ func (t *trial) durable() *conn {
 // resume reconnects to the session of old, which must still exist.
 func (t *trial) resume(old *conn) *conn {
 	c := t.connect(packet.Connect{ClientID: old.raw.ID, SessionExpiry: sessionExpiry})
-	t.require(c.sessionPresent() || t.version == packet.V31, "no session present after coming back") // 3.1 has no such flag
+	t.require(c.sessionPresent() || t.version == packet.V31, "no session present after reconnecting") // 3.1 has no such flag
 	return c
 }
 
@@ -50,7 +50,7 @@ func sessionResume(t *trial) {
 	for i := range 10 { // order is guaranteed only within one QoS
 		var payload string
 		t.during(fmt.Sprintf("after %d of 10 messages", i), func() { payload = string(sub.receive().Payload()) })
-		t.require(!got[payload], "message %.20s came twice", payload)
+		t.require(!got[payload], "message %.20s arrived twice", payload)
 		got[payload] = true
 	}
 	sub.expectSilence("more messages than were published")
@@ -66,9 +66,9 @@ func sessionResend(t *trial) {
 		sub.abort()
 		sub = t.resume(sub)
 		again := sub.expect(payload)
-		t.require(again.ID == first.ID, "QoS %d comes again with packet identifier %d, not %d", q, again.ID, first.ID)
-		t.require(again.Dup(), "QoS %d comes again without DUP", q) // [MQTT-3.3.1-1]
-		t.require(again.QoS() == q, "QoS %d comes again as QoS %d", q, again.QoS())
+		t.require(again.ID == first.ID, "QoS %d was redelivered with packet identifier %d, not %d", q, again.ID, first.ID)
+		t.require(again.Dup(), "QoS %d was redelivered without DUP", q) // [MQTT-3.3.1-1]
+		t.require(again.QoS() == q, "QoS %d was redelivered as QoS %d", q, again.QoS())
 	}
 	sub.expectSilence("everything was acknowledged")
 }
@@ -84,9 +84,9 @@ func sessionRelease(t *trial) {
 	sub.abort()
 
 	sub = t.resume(sub)
-	t.during("after coming back", func() { sub.awaitAck(packet.PUBREL, id) })
+	t.during("after reconnecting", func() { sub.awaitAck(packet.PUBREL, id) })
 	sub.write(packet.AppendAck(nil, packet.PUBCOMP, t.version, id, packet.Success))
-	sub.expectSilence("a message comes again after its PUBREC") // [MQTT-4.3.3-6]
+	sub.expectSilence("a message was redelivered after its PUBREC") // [MQTT-4.3.3-6]
 }
 
 // sessionReceive checks that a QoS 2 message arrives once if its publisher reconnects between PUBREC and PUBREL
@@ -104,7 +104,7 @@ func sessionReceive(t *trial) {
 	pub.sendPublish(m, packet.PublishOpts{ID: id, Dup: true})
 	pub.complete(2, id)
 	sub.expect("m")
-	sub.expectSilence("a message of QoS 2 arrives twice")
+	sub.expectSilence("a QoS 2 message arrived twice")
 }
 
 // sessionExpires checks that a session survives within its expiry interval and is gone afterwards [MQTT-4.1.0-2]. It
@@ -129,7 +129,7 @@ func sessionExpires(t *trial) {
 		}
 		c.close()
 		t.require(late < 4, "session present %d s after an interval of %d s", late, seconds)
-		t.also("still there %d s after an interval of %d s", late, seconds)
+		t.also("still present %d s after an interval of %d s", late, seconds)
 	}
 	c.leave(&packet.Disconnect{HasSessionExpiry: true})
 	t.require(!t.connect(k).sessionPresent(), "session present after a DISCONNECT with Session Expiry Interval 0")
@@ -143,7 +143,7 @@ func sessionEnd(t *trial) {
 	c = t.connect(packet.Connect{ClientID: c.raw.ID})
 	t.require(!c.sessionPresent(), "session present")
 	t.clean().publish(message(t.qos(1), t.topic("t"), "m"))
-	c.expectSilence("the subscription is still there")
+	c.expectSilence("the subscription still exists")
 }
 
 // cleanStart checks that Clean Start discards a durable session [MQTT-3.1.2-4].
@@ -154,5 +154,5 @@ func cleanStart(t *trial) {
 	sub = t.connect(packet.Connect{ClientID: sub.raw.ID, SessionExpiry: sessionExpiry, CleanStart: true})
 	t.require(!sub.sessionPresent(), "session present with clean start") // [MQTT-3.2.2-2]
 	pub.publish(message(1, t.topic("t"), "after"))
-	sub.expectSilence("the old session is still there")
+	sub.expectSilence("the old session still exists")
 }

@@ -20,7 +20,7 @@ func (t *trial) matches(filter string, yes, no []string) {
 	for left := slices.Clone(yes); len(left) > 0 && t.ok(); {
 		var m *packet.Publish
 		t.during(fmt.Sprintf("%q and topic %q", filter, left[0]), func() { m = sub.receive() })
-		t.require(slices.Contains(left, string(m.Payload())), "%q got the message of %.80q", filter, m.Topic())
+		t.require(slices.Contains(left, string(m.Payload())), "%q received a message on %.80q", filter, m.Topic())
 		left = slices.DeleteFunc(left, func(topic string) bool { return topic == string(m.Payload()) })
 	}
 	sub.expectSilence(fmt.Sprintf("%q does not match", filter))
@@ -80,9 +80,9 @@ func dollarSys(t *trial) {
 	}
 	const filter = "+/broker/+"
 	for _, m := range t.subscriber(0, filter).drain() {
-		t.require(!strings.HasPrefix(string(m.Topic()), "$"), "%q got the message of %.80q", filter, m.Topic())
+		t.require(!strings.HasPrefix(string(m.Topic()), "$"), "%q received a message on %.80q", filter, m.Topic())
 	}
-	t.setDetail("seen by $SYS: clients can publish to no $-topic")
+	t.setDetail("tested with $SYS: clients cannot publish to any $-topic")
 }
 
 // overlap checks the QoS and the number of copies of a message that matches three subscriptions of one client.
@@ -221,6 +221,6 @@ func shared(t *trial) {
 		t.conclude(Absent, "optional before MQTT 5.0")
 	}
 	t.require(len(seen) >= n, "%d of %d messages reached no member of the group", n-len(seen), n)
-	t.require(got[0]+got[1] <= n, "%d messages came to a group that should get %d", got[0]+got[1], n)
+	t.require(got[0]+got[1] <= n, "%d messages reached a group that should receive %d", got[0]+got[1], n)
 	t.setDetail("%d messages to two members: %d and %d", n, got[0], got[1])
 }

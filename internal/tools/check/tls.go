@@ -18,7 +18,7 @@ func tlsDetails(t *trial) {
 	}
 	state := fetch(t, func() (*tls.ConnectionState, error) { return handshake(t, nil) })
 	if state == nil || len(state.PeerCertificates) == 0 {
-		t.conclude(Unknown, "no certificate came")
+		t.conclude(Unknown, "no certificate received")
 		return
 	}
 	leaf := state.PeerCertificates[0]
@@ -28,8 +28,8 @@ func tlsDetails(t *trial) {
 	t.also("%s by %s, chain of %d, %d days left", leaf.Subject.CommonName, leaf.Issuer.CommonName, len(state.PeerCertificates), days)
 	which := "the certificate"
 	if authority != "" {
-		which += " of the authority " + authority
-		t.also("%s ends first", which)
+		which += " of the CA " + authority
+		t.also("%s expires first", which)
 	}
 	if len(state.VerifiedChains) == 0 {
 		t.also("not verified")

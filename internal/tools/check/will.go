@@ -18,10 +18,10 @@ func (t *trial) watchWill(k packet.Connect) (c, sub *conn) {
 func will(t *trial) {
 	for q := range t.qos(2) + 1 {
 		c, sub := t.watchWill(packet.Connect{CleanStart: true, Will: &packet.Will{Message: packet.Message{QoS: q}}})
-		sub.expectSilence("the will arrives while the client is connected")
+		sub.expectSilence("the will arrived while the client was connected")
 		c.abort()
 		got := sub.expect("gone").QoS()
-		t.require(got == q, "the will comes with QoS %d, not %d", got, q)
+		t.require(got == q, "the will arrived with QoS %d, not %d", got, q)
 		sub.close()
 	}
 }
@@ -31,7 +31,7 @@ func willDiscarded(t *trial) {
 	c, sub := t.watchWill(packet.Connect{CleanStart: true, Will: new(packet.Will)})
 	c.send(&packet.Disconnect{})
 	c.abort()
-	sub.expectSilence("the will comes after a DISCONNECT")
+	sub.expectSilence("the will arrived after a DISCONNECT")
 }
 
 // willDisconnect checks that the server publishes the will if the DISCONNECT asks for it.
@@ -60,14 +60,14 @@ func willDelay(t *trial) {
 	k := packet.Connect{ClientID: t.id(), SessionExpiry: sessionExpiry, Will: &packet.Will{Delay: delay}}
 	c, sub := t.watchWill(k)
 	if s := c.raw.Connack.SessionExpiry; s != nil && *s < delay {
-		t.conclude(Absent, "the server ends sessions after %d s", *s)
+		t.conclude(Absent, "the server expires sessions after %d s", *s)
 	}
 	c.abort()
-	sub.expectSilence("the will comes without its delay")
+	sub.expectSilence("the will arrived without its delay")
 	c = t.connect(k)
-	t.require(c.sessionPresent(), "no session present after coming back")
+	t.require(c.sessionPresent(), "no session present after reconnecting")
 	t.sleep(delay*time.Second + t.o.Quiet)
-	sub.expectSilence("the will comes although the client was back in time")
+	sub.expectSilence("the will arrived although the client reconnected in time")
 
 	began := time.Now()
 	c.abort()
@@ -75,7 +75,7 @@ func willDelay(t *trial) {
 	sub.expect("gone")
 	took := time.Since(began)
 	// A server that counts whole seconds may be up to a second early.
-	t.require(took >= (delay-1)*time.Second, "the will comes after %s, its delay is %d s", short(took), delay)
+	t.require(took >= (delay-1)*time.Second, "the will arrived after %s, but its delay is %d s", short(took), delay)
 	t.setDetail("after %s, the delay is %d s", short(took), delay)
 	t.value("ms", millis(took))
 }

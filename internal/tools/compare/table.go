@@ -84,17 +84,17 @@ func milliseconds(ms float64) string {
 // Legend explains the columns of all tables, and says how the results were measured.
 func Legend(results []*Result) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, `sent, received: bytes above TCP. total: both, and %d bytes of TCP/IP a packet.
-packets: TCP segments, to the close. trips: round trips. conns: connections.
-median, p99: milliseconds until the other program has the message.
-again: repeated messages. wakes: times that the radio wakes up.
+	fmt.Fprintf(&b, `sent, received: bytes above TCP. total: both, and %d bytes of TCP/IP per packet.
+packets: TCP segments, including the close. trips: round trips. conns: connections.
+median, p99: milliseconds until the receiver has the message.
+again: duplicate messages. wakes: radio wake-ups.
 Wi-Fi, LTE-M, NB-IoT: estimated days with %d mAh.
 `, packetHeaders, batteryCapacity)
 	if i := slices.IndexFunc(results, func(r *Result) bool { return r.TLS }); i >= 0 {
 		fmt.Fprintf(&b, `
 TLS 1.3 with the key exchange %s and one ECDSA P-256 certificate.
-Devices resume their sessions. One that cannot gets the certificates each time,
-and those of a public server have several kB.
+Devices resume their sessions. Otherwise the certificates are sent each time,
+which takes several kB for a public server.
 `, results[i].KeyExchange)
 	}
 	if i := slices.IndexFunc(results, func(r *Result) bool { return r.Hours > 0 }); i >= 0 {
@@ -107,7 +107,7 @@ any pause, no router or server here closes an idle connection.
 	if slices.ContainsFunc(results, func(r *Result) bool { return r.Estimated }) {
 		fmt.Fprintf(&b, `
 This system does not count TCP segments. packets and total are estimates from
-reads and writes, and %d packets a connection: they lack most ACKs.
+reads and writes, and %d packets per connection; they omit most ACKs.
 `, openAndClose)
 	}
 	return b.String()

@@ -62,9 +62,9 @@ func Transports() (all []Transport) {
 				Guarantee: g, version: packet.V5, qos: qos, aliases: true})
 		if g == AtLeastOnce {
 			all = append(all,
-				Transport{Name: "http1", About: "HTTP/1.1, a request for each message", Guarantee: g, web: request},
-				Transport{Name: "http1-new", About: "the same with a new connection for each request", Guarantee: g, web: requestNew},
-				Transport{Name: "http2", About: "HTTP/2, a request for each message", Guarantee: g, web: request2},
+				Transport{Name: "http1", About: "HTTP/1.1, one request per message", Guarantee: g, web: request},
+				Transport{Name: "http1-new", About: "the same, with a new connection per request", Guarantee: g, web: requestNew},
+				Transport{Name: "http2", About: "HTTP/2, one request per message", Guarantee: g, web: request2},
 				Transport{Name: "long-poll", About: "HTTP/1.1, a request that waits for the next command", Guarantee: g, web: longPoll},
 				Transport{Name: "events", About: "HTTP/1.1, server-sent events", Guarantee: g, web: events})
 		}

@@ -159,7 +159,7 @@ func (f *flow) early(ctx context.Context) error {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return fmt.Errorf("no publisher is left: %w", f.first)
+	return fmt.Errorf("no publishers remain: %w", f.first)
 }
 
 func (f *flow) reachedCount() bool { return f.plan.Count > 0 && f.taken.Load() >= f.plan.Count }
@@ -226,7 +226,7 @@ func (f *flow) writeOff() error {
 	now := f.clock()
 	grace := int64(f.grace())
 	if now-max(f.progressed(), f.timetable.first) > 2*grace && f.plan.QoS > 0 {
-		return fmt.Errorf("nothing came back for %v", time.Duration(2*grace))
+		return fmt.Errorf("no response for %v", time.Duration(2*grace))
 	}
 	for _, p := range f.pubs {
 		acks, deliveries := p.underway()

@@ -31,7 +31,7 @@ func ProcessMeter(pid int) (Meter, error) {
 	}
 	_, _, err := m()
 	if errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("no process %d runs on this machine", pid)
+		return nil, fmt.Errorf("no process %d is running on this machine", pid)
 	}
 	return m, err
 }

@@ -8,5 +8,5 @@ import (
 
 // ProcessMeter is supported only on Linux.
 func ProcessMeter(int) (Meter, error) {
-	return nil, errors.New("resource usage is read from /proc, which only Linux has")
+	return nil, errors.New("resource usage is read from /proc, which requires Linux")
 }

@@ -38,27 +38,27 @@ func Kinds() []Kind {
 // Each field is both a flag of `myelin bench` and a key in a scenario file. The field's comment is the flag's help
 // text. Its "flag" struct tag holds the placeholder for the value and the flag's short name.
 type Plan struct {
-	// kind of load: connect, publish, subscribe, p2p, fan-out, fan-in, shared, idle, offline or request
+	// load type: connect, publish, subscribe, p2p, fan-out, fan-in, shared, idle, offline or request
 	Load Kind `key:"load" default:"p2p" words:"connect publish subscribe p2p fan-out fan-in shared idle offline request" flag:"LOAD"`
 	// name in the report (default: the load)
 	Name string `key:"name,digits" flag:"TEXT"`
 	// number of clients on the larger side (default 100; idle 1000; shared 10)
 	Clients int `key:"clients" range:"1..1048576" flag:"N,n"`
-	// publishers, or requesters (default: as clients; fan-out and offline 1)
+	// number of publishers or requesters (default: same as clients; fan-out and offline 1)
 	Publishers int `key:"publishers" range:"1..1048576" flag:"N"`
-	// subscribers, or responders (default: as clients; fan-in and request 1)
+	// number of subscribers or responders (default: same as clients; fan-in and request 1)
 	Subscribers int `key:"subscribers" range:"1..1048576" flag:"N"`
-	// topics of each publisher, used in turn; of a fan-out: of all; of subscribe and idle: filters of a client (default
-	// 1; idle 0)
+	// topics per publisher, used in turn; fan-out: topics in total; subscribe and idle: filters per client (default 1;
+	// idle 0)
 	Topics int `key:"topics" default:"1" range:"0..1048576" flag:"N"`
 	// prefix of all topics (default myelin/bench)
 	Topic string `key:"topic,digits" default:"myelin/bench" flag:"TOPIC"`
-	// idle and p2p: filters of the clients, where %c is the number of the client and %n that of the filter, such as
+	// idle and p2p: topic filter pattern, where %c is the client number and %n the filter number, such as
 	// room/%c/+/%n; in p2p each must match only the topic %c/%n (default: without wildcards)
 	Filter string `key:"filter,digits" flag:"FILTER"`
 	// whether subscribers have persistent sessions (default false)
 	Durable bool `key:"durable" flag:"true|false"`
-	// payload, at least 28 (default 256)
+	// payload size, at least 28 (default 256)
 	Size int `key:"size" default:"256" range:"0..134217727" flag:"BYTES,s"`
 	// whether payloads are random, so that a broker cannot compress them (default false)
 	Random bool `key:"random" flag:"true|false"`
@@ -66,22 +66,22 @@ type Plan struct {
 	JSON bool
 	// quality of service of publishers and subscribers (default 0; offline 1)
 	QoS packet.QoS `key:"qos" range:"0..2" flag:"0|1|2,q"`
-	// open loop: messages (connects, subscribes) a second of all clients together (default 0: a closed loop)
+	// open loop: messages (connects, subscribes) per second across all clients (default 0: closed loop)
 	Rate float64 `key:"rate" range:"0..1000000000" flag:"N"`
-	// closed loop: messages that a publisher has in flight (default 20; fan-in and shared 1)
+	// closed loop: messages in flight per publisher (default 20; fan-in and shared 1)
 	Window int `key:"window" default:"20" range:"1..65536" flag:"N"`
-	// closed loop: messages that a publisher may be ahead of their delivery; the window then limits only the
-	// unacknowledged ones (default: as window)
+	// closed loop: maximum undelivered messages per publisher; the window then limits only unacknowledged
+	// messages (default: same as window)
 	Credit int `key:"credit" range:"1..65536" flag:"N"`
 	// how long to measure (default 10s; with a count: until it is reached)
 	Duration time.Duration `key:"duration" range:"0..8760h" flag:"DURATION"`
-	// how long to run before that (default 1s; idle and offline 0s)
+	// how long to run before measuring (default 1s; idle and offline 0s)
 	WarmUp time.Duration `key:"warm-up" default:"1s" range:"0..8760h" flag:"DURATION"`
-	// time over which the connections are opened (default 0: as fast as they can be)
+	// time over which the connections are opened (default 0: as fast as possible)
 	Ramp time.Duration `key:"ramp" range:"0..8760h" flag:"DURATION"`
-	// messages (connects, subscribes) to measure, at most (default 0: no limit; offline 1000 for each subscriber)
+	// maximum messages (connects, subscribes) to measure (default 0: no limit; offline 1000 per subscriber)
 	Count uint64 `key:"count" range:"0..281474976710655" flag:"N"`
-	// how long to wait at the end for missing messages, without progress (default 5s)
+	// how long to wait for missing messages at the end if none arrive (default 5s)
 	Grace time.Duration `key:"grace" default:"5s" range:"0..8760h" flag:"DURATION"`
 }
 
@@ -164,34 +164,34 @@ const maxPairs = 1 << 26
 func (p *Plan) check(fault func(key, what, hint string)) {
 	least := HeaderSize
 	if p.Messages() && p.Size < least {
-		fault("size", fmt.Sprintf("a payload of %d bytes is too small for what each message carries", p.Size),
+		fault("size", fmt.Sprintf("a payload of %d bytes is too small for the benchmark header", p.Size),
 			fmt.Sprintf("use %d or more", least))
 	}
 	if p.Rate > 0 && p.Rate < 1e-3 {
-		fault("rate", fmt.Sprintf("a rate of %g messages a second is too low", p.Rate), "use 0.001 or more, or 0 for a closed loop")
+		fault("rate", fmt.Sprintf("a rate of %g messages per second is too low", p.Rate), "use 0.001 or more, or 0 for a closed loop")
 	}
 	if p.Load == Offline && p.QoS == 0 {
-		fault("qos", "offline sessions keep messages of QoS 1 and 2", "use qos 1")
+		fault("qos", "offline sessions only queue QoS 1 and 2 messages", "use qos 1")
 	}
 	if p.Load == P2P && p.Publishers != p.Subscribers {
 		fault("publishers",
 			fmt.Sprintf("p2p needs as many publishers as subscribers, not %d and %d", p.Publishers, p.Subscribers),
-			"give clients, or use fan-in or fan-out")
+			"set clients, or use fan-in or fan-out")
 	}
 	if p.Duration == 0 && p.Count == 0 {
-		fault("duration", "neither a duration nor a count", "give one of them")
+		fault("duration", "neither a duration nor a count is set", "set one of them")
 	}
 	if p.Load == Idle && p.Duration == 0 {
-		fault("duration", "idle connections have nothing to count", "give a duration")
+		fault("duration", "idle connections have nothing to count", "set a duration")
 	}
 	if p.Durable && (!p.Messages() || p.receivers() == 0 || p.Load == Request) {
 		fault("durable", fmt.Sprintf("%s has no subscribers whose sessions could be kept while it runs", p.Load),
-			"leave it out, or use p2p, fan-out, fan-in or shared")
+			"omit it, or use p2p, fan-out, fan-in or shared")
 	}
 	switch _, err := topic.ParseFilter(p.filter("x", 0, 0)); {
 	case p.Filter == "":
 	case p.Load != Idle && p.Load != P2P:
-		fault("filter", "only idle and p2p choose their filters", "leave it out")
+		fault("filter", "only idle and p2p support custom filters", "omit it")
 	case err != nil:
 		fault("filter", fmt.Sprintf("%.100q is not a topic filter", p.Filter), "for example room/%c/+/%n")
 	case p.Load == P2P && !p.matchesOnlyItsTopic():
@@ -202,10 +202,10 @@ func (p *Plan) check(fault func(key, what, hint string)) {
 			"use fewer subscribers, or fan-out")
 	}
 	if int64(p.Publishers)*int64(p.topicsPerPublisher())*int64(p.trackers()) > maxPairs {
-		fault("topics", "too many pairs of publisher, topic and subscriber to follow each", "use fewer of them")
+		fault("topics", "too many combinations of publisher, topic and subscriber to track", "use fewer of them")
 	}
 	if err := topic.CheckName(p.Topic); err != nil || len(p.Topic) > 1000 {
-		fault("topic", fmt.Sprintf("%.100q cannot begin a topic", p.Topic), "leave out + and #, such as in myelin/bench")
+		fault("topic", fmt.Sprintf("%.100q is not a valid topic prefix", p.Topic), "omit + and #, as in myelin/bench")
 	}
 }
 

@@ -214,11 +214,11 @@ func usage(r *Result, u *Usage, line func(string, string, ...any)) {
 		if !r.Plan.Messages() {
 			one = strings.TrimSuffix(r.Plan.unit(), "s")
 		}
-		s += fmt.Sprintf(", %.2f µs for each %s", float64(u.Message)/1e3, one)
+		s += fmt.Sprintf(", %.2f µs per %s", float64(u.Message)/1e3, one)
 	}
 	s += fmt.Sprintf("; resident %s, at most %s", bytesOf(float64(u.RSS)), bytesOf(float64(u.Peak)))
 	if u.Each > 0 {
-		s += fmt.Sprintf(", %s for each connection", bytesOf(float64(u.Each)))
+		s += fmt.Sprintf(", %s per connection", bytesOf(float64(u.Each)))
 	}
 	line("broker", "%s", s)
 }
@@ -232,7 +232,7 @@ func generator(r *Result, line func(string, string, ...any)) {
 		line("generator", "%s", s)
 	}
 	if why := r.Behind(); why != "" {
-		line("too slow", "the generator did not keep the rate: %s", why)
+		line("too slow", "the generator could not sustain the rate: %s", why)
 	}
 }
 

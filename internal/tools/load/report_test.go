@@ -78,9 +78,9 @@ fan-out: fan-out, 1 -> 10, 256 B, QoS 0, open loop at 10,000/s on tcp://a:1883
   duplicated    2
   out of order  3
   strays        4
-  broker        20 % of a core, 20.00 µs for each message; resident 5.0 MB, at most 6.0 MB, 4.0 KB for each connection
+  broker        20 % of a core, 20.00 µs per message; resident 5.0 MB, at most 6.0 MB, 4.0 KB per connection
   generator     busy 95 %: it may be the bottleneck
-  too slow      the generator did not keep the rate: of 100000 messages that were due 10000 were not sent
+  too slow      the generator could not sustain the rate: of 100000 messages that were due 10000 were not sent
 `)
 	r = sample(t, "load=offline subscribers=10 qos=2")
 	r.Faults = Faulty{Lost: 5, Refused: 1, First: errors.New("PUBACK: Quota exceeded")}
@@ -98,7 +98,7 @@ offline: offline, 1 -> 10, 256 B, QoS 2, window 20 on tcp://a:1883
   out of order  0
   refused       1
   generator     busy 42 %
-  failed        5 messages of QoS 2 were lost
+  failed        5 QoS 2 messages were lost
 `)
 	r = sample(t, "load=connect name=storm rate=100")
 	r.Connections = 0
@@ -111,7 +111,7 @@ storm: connect, 100 clients, open loop at 100/s on tcp://a:1883
     connect, from when sent           500 µs   900 µs   950 µs   990 µs   999 µs  1.00 ms  1.00 ms
     generator's lag                  5.00 ms  9.00 ms  9.50 ms  9.90 ms  9.99 ms  10.0 ms  10.0 ms
   generator     busy 42 %
-  too slow      the generator did not keep the rate: 1 % were sent 9.9ms or more after they were due
+  too slow      the generator could not sustain the rate: 1 % were sent 9.9ms or more after they were due
 `)
 	r = sample(t, "load=idle")
 	r.Err = errors.New("connect: connection refused")
@@ -176,7 +176,7 @@ func TestWriteJSON(t *testing.T) {
 	}
 	for path, want := range map[string]any{
 		"name": "p2p", "broker": "tcp://a:1883", "round": 1.0, "plan.load": "p2p", "plan.rate": 10000.0, "plan.duration_seconds": 10.0,
-		"measured_seconds": 10.0, "sent": 100000.0, "per_second": 9998.0, "lost": 3.0, "error": "3 messages of QoS 1 were lost",
+		"measured_seconds": 10.0, "sent": 100000.0, "per_second": 9998.0, "lost": 3.0, "error": "3 QoS 1 messages were lost",
 		"latency_us.count": 1000.0, "generator_busy": 0.42, "return.per_second": 2.0, "broker_use.cpu_us_per_message": 1.5,
 	} {
 		if at(path) != want {

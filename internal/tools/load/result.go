@@ -136,15 +136,15 @@ func (r *Result) Failed() error {
 	case r.Err != nil:
 		return r.Err
 	case f.Lost > 0 && r.Plan.QoS > 0:
-		return fmt.Errorf("%d messages of QoS %d were lost", f.Lost, r.Plan.QoS)
+		return fmt.Errorf("%d QoS %d messages were lost", f.Lost, r.Plan.QoS)
 	case f.Duplicated > 0 && r.Plan.QoS == packet.ExactlyOnce:
-		return fmt.Errorf("%d messages of QoS 2 came more than once", f.Duplicated)
+		return fmt.Errorf("%d QoS 2 messages arrived more than once", f.Duplicated)
 	case f.Unacked > 0:
 		return fmt.Errorf("%d messages were not acknowledged", f.Unacked)
 	case f.Refused > 0:
 		return fmt.Errorf("%d messages were refused: %w", f.Refused, f.First)
 	case f.Broken > 0:
-		return fmt.Errorf("%d connections broke: %w", f.Broken, f.First)
+		return fmt.Errorf("%d connections were lost: %w", f.Broken, f.First)
 	case f.Failed > 0:
 		return fmt.Errorf("%d %s failed: %w", f.Failed, r.Plan.unit(), f.First)
 	case r.Plan.Load != Idle && r.counted() == 0:

@@ -178,13 +178,13 @@ func TestFaults(t *testing.T) {
 	f("load=p2p", drop, Faulty{Lost: 1}, "")
 	f("load=p2p window=1", drop, Faulty{Lost: 1}, "")
 	f("load=p2p", all, Faulty{Lost: 100}, "nothing was measured")
-	f("load=p2p qos=1", drop, Faulty{Lost: 1}, "1 messages of QoS 1 were lost")
-	f("load=shared qos=1", drop, Faulty{Lost: 1}, "1 messages of QoS 1 were lost")
-	f("load=fan-out qos=2", drop, Faulty{Lost: 1}, "1 messages of QoS 2 were lost")
-	f("load=request qos=1", drop, Faulty{Lost: 1}, "1 messages of QoS 1 were lost")
+	f("load=p2p qos=1", drop, Faulty{Lost: 1}, "1 QoS 1 messages were lost")
+	f("load=shared qos=1", drop, Faulty{Lost: 1}, "1 QoS 1 messages were lost")
+	f("load=fan-out qos=2", drop, Faulty{Lost: 1}, "1 QoS 2 messages were lost")
+	f("load=request qos=1", drop, Faulty{Lost: 1}, "1 QoS 1 messages were lost")
 	f("load=p2p", twice, Faulty{Duplicated: 1}, "")
 	f("load=p2p qos=1", twice, Faulty{Duplicated: 1}, "")
-	f("load=p2p qos=2", twice, Faulty{Duplicated: 1}, "1 messages of QoS 2 came more than once")
+	f("load=p2p qos=2", twice, Faulty{Duplicated: 1}, "1 QoS 2 messages arrived more than once")
 	f("load=shared qos=2", twice, Faulty{Duplicated: 1}, "more than once")
 	f("load=p2p qos=1", func(b *fake) {
 		b.ack = func(n int, _ *client.Message) error {
@@ -252,7 +252,7 @@ func TestBroken(t *testing.T) {
 			return nil
 		}
 	}, func(r *Result) {
-		if err := r.Failed(); err == nil || err.Error() != "3 connections broke: cut" || r.Faults.Broken != 3 {
+		if err := r.Failed(); err == nil || err.Error() != "3 connections were lost: cut" || r.Faults.Broken != 3 {
 			t.Error(err)
 		}
 	})

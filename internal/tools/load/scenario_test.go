@@ -96,23 +96,23 @@ func TestScenarioFaults(t *testing.T) {
 		`bench.yaml:7: warm-up: "-1s" is out of range`,
 		`bench.yaml:8: count: expected a whole number, got "1.5"`,
 		`bench.yaml:9: window: "0" is out of range`)
-	f("rate: 1e-9", "bench.yaml:1: a rate of 1e-09 messages a second is too low")
+	f("rate: 1e-9", "bench.yaml:1: a rate of 1e-09 messages per second is too low")
 	f("clients: 1000000000", `bench.yaml:1: clients: "1000000000" is out of range`)
 	// A conflict is reported at the line of the setting that causes it.
 	f("load: p2p\nsize: 10\npublishers: 3\nsubscribers: 4\n",
-		"bench.yaml:2: a payload of 10 bytes is too small for what each message carries",
+		"bench.yaml:2: a payload of 10 bytes is too small for the benchmark header",
 		"bench.yaml:3: p2p needs as many publishers as subscribers, not 3 and 4")
 	f("load: publish\ndurable: true\n", "bench.yaml:2: publish has no subscribers whose sessions could be kept while it runs")
 	f("load: idle\nfilter: a/#/%n\n", `bench.yaml:2: "a/#/%n" is not a topic filter`)
 	f("load: p2p\nfilter: \"%c/+\"\n", `bench.yaml:2: "%c/+" must match the topic %c/%n, and no other`)
-	f("load: offline\nqos: 0\n", "bench.yaml:2: offline sessions keep messages of QoS 1 and 2")
+	f("load: offline\nqos: 0\n", "bench.yaml:2: offline sessions only queue QoS 1 and 2 messages")
 	f("load: fan-in\nclients: 2\nsubscribers: 3\n", "bench.yaml:3: 2 publishers cannot reach 3 subscribers")
-	f("duration: 0s\n", "bench.yaml:1: neither a duration nor a count")
+	f("duration: 0s\n", "bench.yaml:1: neither a duration nor a count is set")
 	f("load: idle\nduration: 0s\ncount: 7\n", "bench.yaml:2: idle connections have nothing to count")
-	f("topic: a/+\n", `bench.yaml:1: "a/+" cannot begin a topic`)
-	f("topic: ''\n", `bench.yaml:1: "" cannot begin a topic`)
+	f("topic: a/+\n", `bench.yaml:1: "a/+" is not a valid topic prefix`)
+	f("topic: ''\n", `bench.yaml:1: "" is not a valid topic prefix`)
 	f("load: fan-out\nclients: 65536\npublishers: 65536\n", // the product is 0 in 32 bits
-		"bench.yaml:1: too many pairs of publisher, topic and subscriber to follow each")
+		"bench.yaml:1: too many combinations of publisher, topic and subscriber to track")
 	f("load: p2p\n"+strings.Repeat("#", MaxScenario<<20), "bench.yaml: the file is larger than 1MiB")
 	f("loads:\n"+strings.Repeat("- load: p2p\n", maxLoads+1), "bench.yaml:2: more than 1000 loads")
 }

@@ -105,7 +105,7 @@ func parseField(s string, strict bool) (p Field, n int, err error) {
 		p.MaxWidth = min(p.MaxWidth, maxWidth)
 	}
 	if i >= len(s) {
-		return p, 0, fmt.Errorf("nothing follows %s", s)
+		return p, 0, fmt.Errorf("expected a character after %s", s)
 	}
 	p.Verb = s[i]
 	switch {
