@@ -3,36 +3,36 @@
 listeners:
   - tls://:8883
   - wss://:8884/mqtt    # WebSocket with TLS, for browsers and apps
-  - tcp://:1883         # unencrypted, for devices that have no TLS
+  - tcp://:1883         # unencrypted, for devices that do not support TLS
 
-# The broker signs its own certificate. The keys are in the data directory, with the users: keep it.
+# The broker signs its own certificate. Do not delete the data directory: it holds the keys and the users.
 tls:
   authority: true
   authority_key: rsa
   names: ["broker.example"]
 
-# The web page has the same certificate. `myelin ctl open` prints a link that logs you in.
+# The web UI uses the same certificate. `myelin ctl open` prints a login link.
 http:
   listen: ":8090"
   authority: true
 
-sys: {clients: true}    # a retained message on $SYS/clients/ID says whether a client is online
+sys: {clients: true}    # publish each client's online status as a retained message on $SYS/clients/ID
 
-# Clients need a password, and may use only the topics of their roles. Add them on the page, or with `myelin ctl user add`.
+# Clients need a password and are limited to the topics their roles allow. Add users in the web UI or with `myelin ctl user add`.
 identity:
   enabled: true
-  plain: marked         # stored users need the mark `plain` to log in without TLS; users of a password file or a service do not
+  plain: marked         # stored users must be marked `plain` to log in without TLS; password file and auth service users are exempt
 
-# Keep a month of messages and connections, for the charts on the page and `myelin ctl message list`.
+# Keep a month of messages and connections, for the charts in the web UI and `myelin ctl message list`.
 history:
   topics: ["#", "$SYS/clients/#"]
   except:
     - myelin-probe/#
-    # Pictures and lists would push the readings out, and wear an SD card.
+    # Images and large lists would crowd out sensor readings and wear out an SD card.
     - frigate/+/+/snapshot
     - zigbee2mqtt/bridge/definitions
     - zigbee2mqtt/bridge/devices
-    # The requests, answers and log of zigbee2mqtt contain keys and passwords. Its base topic may have one or two levels.
+    # Zigbee2MQTT's requests, responses and log contain keys and passwords. Its base topic may have one or two levels.
     - +/bridge/request/#
     - +/bridge/response/#
     - +/bridge/logging
@@ -43,22 +43,23 @@ history:
   max_size: 256MiB
   max_queued: 64MiB
 
-# Send a message through each listener, and alert if that fails.
+# Send a test message through each listener and alert if it fails.
 monitor:
   self: true
-  self_interval: 1m     # the default of 10s finds a fault sooner, and writes more to an SD card
+  self_interval: 1m     # the default, 10s, detects failures sooner but writes more to an SD card
 
-# No client can take everything. There is no max_keep_alive: clients of MQTT 3.1.1 cannot learn it, and phones ask for an hour.
+# These limits stop one client from exhausting the broker's resources.
+# max_keep_alive is not set, because MQTT 3.1.1 cannot announce it to clients and phones request an hour.
 access:
-  paths: ["/*"]         # of WebSocket: some clients use /mqtt, and others /
-  max_connections_per_address: 1000 # behind a router or a proxy, all devices have one address
+  paths: ["/*"]         # WebSocket paths: some clients use /mqtt, others use /
+  max_connections_per_address: 1000 # devices behind a router or proxy all share one address
   max_connecting_per_address: 500
   rate_per_address: 1000
 limits:
-  # memory: 1GiB        # a container's limit is the default
+  # memory: 1GiB        # defaults to the container's memory limit
   max_connections: 20000
   max_session_expiry: 90d
-  max_subscriptions: 100000 # Home Assistant has some for each entity
+  max_subscriptions: 100000 # Home Assistant uses several subscriptions per entity
   max_topic_levels: 64
-# In each second. That is room for cameras, and for the start of zigbee2mqtt with hundreds of devices.
+# Per-second limits, high enough for cameras and for Zigbee2MQTT starting with hundreds of devices.
 quotas: {client_messages_in: 5000, client_bytes_in: 16MiB, over: slow}

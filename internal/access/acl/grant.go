@@ -85,7 +85,7 @@ func parseGranted(from string, text []byte, ofRole bool) (*Policy, error) {
 		return nil, fmt.Errorf("expected a list of rules such as [{\"allow\": \"publish\", \"topics\": [\"a/#\"]}]: %w", err)
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return nil, errors.New("there is text after the list of rules")
+		return nil, errors.New("unexpected text after the list of rules")
 	}
 	maxRules := maxGrantedTopics
 	if ofRole {
@@ -121,7 +121,7 @@ func (g *granted) rule(ofRole bool) (*rule, error) {
 	case !x.setAction(action):
 		return nil, fmt.Errorf("%s is not publish, subscribe or both", fault.Quote(action))
 	case !x.Allow && (g.QoS != nil || g.Retain != nil):
-		return nil, errors.New("qos and retain are only possible with allow")
+		return nil, errors.New("qos and retain are only valid with allow")
 	}
 	if g.QoS != nil {
 		if *g.QoS < 0 || *g.QoS > int(highest) {

@@ -90,7 +90,7 @@ func TestFaultsOfGrants(t *testing.T) {
 		`[{"deny":"both","topics":["a"],"qos":1}]`:        "rule 1: qos and retain",
 		`[{"allow":"both","topics":["a"],"users":["x"]}]`: "unknown field",
 		`[{"allow":"both","topics":["a"],"qos":3}]`:       "rule 1: qos must be",
-		`[] []`: "there is text after",
+		`[] []`: "unexpected text after",
 		"[" + strings.Repeat(`{"allow":"both","topics":["a"]},`, 1000) + `{"allow":"both","topics":["a"]}]`: "at most 1000",
 	} {
 		if p, err := ParseGrant("token", []byte(text)); err == nil || !strings.Contains(err.Error(), want) {

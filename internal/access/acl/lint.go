@@ -24,7 +24,7 @@ func (p *Policy) Lint(exists func(user string) bool) (all fault.Faults) {
 	for _, r := range p.rules {
 		if r.stray {
 			all = append(all, fault.Fault{
-				Where: r.File, Line: r.Line, What: "the pattern applies to all clients, and not only to the user above it",
+				Where: r.File, Line: r.Line, What: "the pattern applies to all clients, not just to the user above it",
 				Hint: "write `topic` for that user, or move the line before the first `user`",
 			})
 		}
@@ -44,7 +44,7 @@ func (p *Policy) Lint(exists func(user string) bool) (all fault.Faults) {
 		r.lintUsers(exists, warn)
 		for _, role := range r.Roles {
 			if !given[role] {
-				warn("names the role "+fault.Quote(role)+", which no user has", "give it to users in the section `users`")
+				warn("names the role "+fault.Quote(role)+", which no user has", "assign it to users in the `users` section")
 			}
 		}
 		const order = "the first rule that matches decides: move the denial before it"
@@ -129,8 +129,8 @@ func (r *rule) lintTopics(warn func(what, hint string)) {
 		if what, hint := LintFilter(t); what != "" {
 			warn(what, hint)
 		} else if name := r.foreignPlaceholder(t); name != "" {
-			warn("takes "+name+" in "+fault.Quote(t)+" for ordinary text",
-				"write %u for the user name, %c for the client identifier, and in a stored role %{NAME} for an attribute")
+			warn("treats "+name+" in "+fault.Quote(t)+" as literal text",
+				"write %u for the user name, %c for the client ID, and in a stored role %{NAME} for an attribute")
 		}
 	}
 }
@@ -151,11 +151,11 @@ func (r *rule) foreignPlaceholder(filter string) string {
 func LintFilter(t string) (what, hint string) {
 	switch {
 	case strings.Contains(t, ","):
-		return "takes " + fault.Quote(t) + " for one topic, with the comma", "write a list, such as [a/b, c/d], or a rule for each topic"
+		return "treats " + fault.Quote(t) + " as one topic, comma included", "write a list, such as [a/b, c/d], or a rule for each topic"
 	case strings.Contains(t, "*"):
-		return "takes the * in " + fault.Quote(t) + " for an ordinary character", "write + for one level, or # for all further levels"
+		return "treats the * in " + fault.Quote(t) + " as a literal character", "write + for one level, or # for all further levels"
 	case strings.IndexAny(t, "“”„‘’‚«»") == 0:
-		return "takes the typographic quotes of " + fault.Quote(t) + " for a part of the topic", `write straight quotes: "a/b"`
+		return "treats the typographic quotes in " + fault.Quote(t) + " as part of the topic", `write straight quotes: "a/b"`
 	}
 	return "", ""
 }
@@ -165,9 +165,9 @@ func (r *rule) lintUsers(exists func(string) bool, warn func(what, hint string))
 		switch {
 		case exists != nil && exists(u):
 		case strings.Contains(u, ",") && !strings.Contains(u, "="): // CN=a,O=b is the subject of a certificate
-			warn("takes "+fault.Quote(u)+" for one user name, with the comma", "write a list, such as [guest, kid]")
+			warn("treats "+fault.Quote(u)+" as one user name, comma included", "write a list, such as [guest, kid]")
 		case strings.Contains(u, "*"):
-			warn("takes the * in the user name "+fault.Quote(u)+" for an ordinary character", "list the users, or give them a role")
+			warn("treats the * in the user name "+fault.Quote(u)+" as a literal character", "list the users, or give them a role")
 		case exists != nil:
 			warn("names the user "+fault.Quote(u)+", who is not in the password file", "correct the name, or remove it")
 		}

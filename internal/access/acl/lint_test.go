@@ -14,10 +14,10 @@ func TestLint(t *testing.T) {
 		want   string // "": no doubt
 	}{
 		{secret + ", " + all, nil, ""},
-		{"{deny: both, topics: 'a, b'}", nil, `r.yaml:3: the denial takes "a, b" for one topic`},
+		{"{deny: both, topics: 'a, b'}", nil, `r.yaml:3: the denial treats "a, b" as one topic`},
 		{"{deny: both, topics: 'secret/*'}", nil, `the * in "secret/*"`},
 		{"{allow: both, topics: 'secret/*'}", nil, ""},
-		{"{deny: both, topics: a, users: 'guest, kid'}", nil, `"guest, kid" for one user name`},
+		{"{deny: both, topics: a, users: 'guest, kid'}", nil, `"guest, kid" as one user name`},
 		{"{deny: both, topics: a, users: 'guest*'}", nil, `the * in the user name`},
 		{"{deny: both, topics: a, users: ['CN=a,O=b', eve]}", nil, ""},
 		{"{deny: both, topics: a, users: [ada, 'a,b']}", onlyAda, ""},

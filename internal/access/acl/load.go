@@ -29,8 +29,8 @@ func Load(name, format string) (*Policy, fault.Faults) {
 	if len(bytes.TrimSpace(text)) == 0 { // probably truncated, and not meant to deny everything
 		return nil, fault.Faults{{
 			Where: name,
-			What:  "the file of access rules is empty",
-			Hint:  "write a rule, or only a comment to deny everything",
+			What:  "the ACL file is empty",
+			Hint:  "add a rule, or just a comment to deny everything",
 		}}
 	}
 	return Parse(name, format, text)

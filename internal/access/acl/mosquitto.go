@@ -63,7 +63,7 @@ func (m *mosquitto) line(n int, s string) {
 	rest = strings.TrimSpace(rest)
 	switch {
 	case verb != "topic" && verb != "pattern" && verb != "user":
-		m.fault(n, fault.Quote(verb)+" is not topic, pattern or user", "if it is a policy of Myelin, the name must end in .yaml")
+		m.fault(n, fault.Quote(verb)+" is not topic, pattern or user", "if this file is in Myelin's ACL format, its name must end in .yaml")
 	case rest == "":
 		m.fault(n, verb+" needs a value", "")
 	case verb == "user":

@@ -107,7 +107,7 @@ func TestFaults(t *testing.T) {
 		"users: {a: x}": `p.yaml:1: user "a" ` +
 			`has the role "x", which is not listed in roles`,
 		"rules: [{deny: both, topics: a, qos: 1}]": "p.yaml:1: qos and " +
-			"retain are not possible in a rule that denies",
+			"retain are not allowed in a deny rule",
 		"rules: [{allow: both, topics: a, when: usr == 'x'}]": "p.yaml:1: when: unknown name usr (1:1)",
 		"rules: [{allow: both, topics: a, when: qos}]":        "p.yaml:1: when: expected bool, but got int",
 		"rules: [{allow: both, topics: a, when: " +

@@ -189,7 +189,7 @@ func ParseRole(name string, text []byte) ([]Rule, error) {
 	r := &reader{name: name, p: new(Policy), seen: map[string]int{}, ofRole: true}
 	for _, n := range root.Content {
 		if key := firstKey(n, "users", "roles", "anonymous", "when"); key != "" {
-			r.fault(yamlfile.At(n, key), key+" is not possible in a role", "write such a rule into the file of access rules")
+			r.fault(yamlfile.At(n, key), key+" is not allowed in a role", "put this rule in the ACL file instead")
 		} else {
 			r.rule(n)
 		}

@@ -231,7 +231,7 @@ func (r *reader) rule(n *yaml.Node) {
 	has := func(key string) bool { return yamlfile.Has(n, key) }
 	bad := func(key, what, hint string) { r.fault(yamlfile.At(n, key), what, hint) }
 	if line, twice := r.seen[x.Name]; twice && x.Name != "" {
-		bad("name", fmt.Sprintf("two rules have the name %q", x.Name), fmt.Sprintf("the other one is in line %d", line))
+		bad("name", fmt.Sprintf("two rules have the name %q", x.Name), fmt.Sprintf("the other is on line %d", line))
 	}
 	r.seen[x.Name] = n.Line
 	if has("allow") == has("deny") {
@@ -255,15 +255,15 @@ func (r *reader) rule(n *yaml.Node) {
 		var err error
 		if x.when, err = newCondition(t.When); err != nil {
 			bad("when", "when: "+err.Error(),
-				"available are user, client, action, topic, qos, retain, address, listener, tls, time (\"15:04\"), "+
+				"available: user, client, action, topic, qos, retain, address, listener, tls, time (\"15:04\"), "+
 					"weekday (\"mon\") and within(address, \"10.0.0.0/8\")")
 		}
 	}
 	switch {
 	case has("deny") && (x.QoS != highest || !x.Retain):
-		r.fault(n, "qos and retain are not possible in a rule that denies", "use a condition, such as `when: retain`")
+		r.fault(n, "qos and retain are not allowed in a deny rule", "use a condition, such as `when: retain`")
 	case !x.Publish && !x.Retain:
-		r.fault(n, "retain is only possible in a rule for publishing", "remove it")
+		r.fault(n, "retain is only allowed in a publish rule", "remove it")
 	}
 	r.p.rules = append(r.p.rules, x)
 }
@@ -272,7 +272,7 @@ func (r *reader) rule(n *yaml.Node) {
 // because the rule would then apply to everybody. The callback has reports whether a key is present, and the callback
 // bad records a fault.
 func (r *reader) audience(x *rule, has func(key string) bool, bad func(key, what, hint string)) {
-	const hint = "list some, or remove the line to apply the rule to everybody"
+	const hint = "list at least one, or remove the line to apply the rule to everyone"
 	if has("users") && len(x.Users) == 0 {
 		bad("users", "users is empty", hint)
 	}

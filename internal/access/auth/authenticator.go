@@ -19,33 +19,33 @@ import (
 
 // Options configure an Authenticator.
 type Options struct {
-	// Authentication methods, tried in this order: `certificate`: the client's certificate contains its user name;
-	// `identity`: a stored user, see section `identity`; `password_file`: user name and password from that file;
-	// `scram`: the same by SCRAM-SHA-256; `jwt`: a token, see section `jwt`; `http`: an HTTP auth service decides, see
-	// section `auth_http`; `anonymous`: clients without credentials. A method accepts, refuses, or does not know the
-	// credentials. A client that no method accepts is refused. A listener can have its own list `authentication`. If
-	// there is no method anywhere, everybody may connect.
+	// Authentication methods, tried in this order: `certificate`: the user name comes from the client certificate;
+	// `identity`: a stored user, see section `identity`; `password_file`: user name and password from the password
+	// file; `scram`: the same, using SCRAM-SHA-256; `jwt`: a token, see section `jwt`; `http`: an HTTP auth service
+	// decides, see section `auth_http`; `anonymous`: clients without credentials. Each method accepts, refuses or does
+	// not recognize the credentials. A client that no method accepts is refused. A listener can have its own
+	// `authentication` list. If no method is configured anywhere, anyone may connect.
 	Methods []string `key:"methods" words:"certificate identity password_file scram jwt http anonymous"`
-	// File of users with lines `USER:HASH`, written by `myelin passwd`; Mosquitto's files work, too. It is read again
-	// when it changes and at SIGHUP. An invalid line affects only its user; a file without a valid line changes
-	// nothing. A relative path in the configuration file is relative to that file's directory.
+	// Password file with `USER:HASH` lines, written by `myelin passwd`; Mosquitto's files also work. It is reloaded
+	// when it changes and on SIGHUP. An invalid line affects only its user; a file with no valid line changes nothing.
+	// A relative path in the configuration file is relative to that file's directory.
 	PasswordFile string `key:"password_file,file"`
-	// Time for which the sessions of a user stay when its line is missing from that file, because the file may be
-	// damaged. Then they end. `myelin passwd --delete` ends them at once.
+	// How long a user's sessions are kept after the user disappears from the password file, in case the file is
+	// damaged. They are then deleted. `myelin passwd --delete` deletes them immediately.
 	KeepMissing time.Duration `key:"keep_missing" default:"10m" range:"0..8760h"`
-	// Number of passwords that are hashed at the same time. Each takes a CPU and, by default, 19 MiB. 0: half of
-	// the CPUs that Myelin may use.
+	// Number of passwords hashed concurrently. Each uses one CPU and, by default, 19 MiB. 0: half of the CPUs available
+	// to Myelin.
 	Workers int `key:"workers" range:"0..1024" reload:"restart"`
-	// Number of clients that may wait for hashing. Further clients are told that the server is busy (MQTT 5: reason
-	// code 0x89).
+	// Maximum number of clients waiting for password hashing. Additional clients are refused with "server busy" (MQTT
+	// 5: reason code 0x89).
 	Queue int `key:"queue" default:"1024" range:"1..1048576" reload:"restart"`
-	// Time for which a returning client's password is not hashed again. Only a keyed digest is kept, in memory, never
-	// the password. 0: always hash.
+	// How long a verified password is cached, so that it is not hashed again on reconnect. Only a keyed digest is kept,
+	// in memory, never the password. 0: always hash.
 	Remember time.Duration `key:"remember" default:"10m" range:"0..24h" reload:"restart"`
-	// Delay before a wrong password is answered. It doubles with each further wrong password for the same user, and
-	// from the fifth wrong password on for the same address. Correct passwords are not delayed. 0: no delay.
+	// Delay before responding to a wrong password. It doubles with each further failure for the same user and, from the
+	// fifth failure on, for the same address. Correct passwords are not delayed. 0: no delay.
 	SlowDown time.Duration `key:"slow_down" default:"250ms" range:"0..1m" reload:"restart"`
-	// Longest delay before a wrong password is answered.
+	// Maximum delay before responding to a wrong password.
 	SlowDownMax time.Duration `key:"slow_down_max" default:"5s" range:"0..1m" reload:"restart"`
 
 	JWT     JWTOptions     `section:"jwt"`

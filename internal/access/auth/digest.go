@@ -51,7 +51,7 @@ func ParseDigest(method string) (*Digest, error) {
 	case detail == "prefix" || detail == "suffix" || detail == "disable":
 		d.place = detail
 	default:
-		return nil, errors.New("the place of the salt is missing or unknown")
+		return nil, errors.New("the salt position is missing or unknown")
 	}
 	return d, nil
 }

@@ -85,7 +85,7 @@ func (o *ServiceOptions) check() error {
 	case len(o.Body) == 0:
 		return fault.New("auth_http: the protocol emqx needs body", `write one such as {username: "${username}", password: "${password}"}`)
 	case o.TopicURL == "" && len(o.TopicBody) > 0:
-		return fault.New("auth_http.topic_body needs topic_url", "write the URL that decides about topics")
+		return fault.New("auth_http.topic_body needs topic_url", "set it to the URL that authorizes topics")
 	case o.TopicURL != "" && !namesTopic:
 		return fault.New("auth_http.topic_url needs a topic_body with ${topic}",
 			`write one such as {username: "${username}", topic: "${topic}", action: "${action}"}`)
@@ -105,11 +105,11 @@ func addHeader(header map[string]string, name string, v secret.Value) error {
 	case twice:
 		return fault.New(field+" is set twice", "names ignore case, and token_file sets Authorization")
 	case name == "Host":
-		return fault.New(field+" cannot be set", "write the host into the URL")
+		return fault.New(field+" cannot be set", "put the host in the URL")
 	case v.Env == "" && placeholder.MatchString(v.Text):
 		return fault.New(field+" cannot have a placeholder", "put the value into body or topic_body")
 	case !httpguts.ValidHeaderFieldName(name) || !httpguts.ValidHeaderFieldValue(value):
-		return fault.New(field+" has a line break, or another character that it cannot have", "a secret has one line")
+		return fault.New(field+" contains a line break or another invalid character", "a secret must be a single line")
 	case name == "Content-Type" && mediaType(value) != formType && mediaType(value) != "application/json":
 		return fault.New(field+" names neither JSON nor a form", "write application/json or "+formType)
 	}

@@ -94,7 +94,7 @@ func translateTopics(o object) (topics []string, _ error) {
 		}
 		topics[i] = aclPlaceholders.Replace(t)
 		if strings.Contains(t, "%u") || strings.Contains(t, "%c") || placeholder.MatchString(topics[i]) {
-			return nil, errors.New("has another placeholder than ${username} and ${clientid}")
+			return nil, errors.New("has a placeholder other than ${username} and ${clientid}")
 		}
 	}
 	return topics, nil

@@ -118,7 +118,7 @@ func hashFor(kind string, password, id []byte) (string, error) {
 		sum, err := pbkdf2.Key(sha512.New, string(password), salt, pbkdf2Iterations, sha512.Size)
 		return fmt.Sprintf("$7$%d$%s$%s", pbkdf2Iterations, b(salt), b(sum)), err
 	}
-	return "", fmt.Errorf("unknown kind of hash %q: it is %s, %s or %s", kind, Argon2id, PBKDF2, SHA512)
+	return "", fmt.Errorf("unknown kind of hash %q: use %s, %s or %s", kind, Argon2id, PBKDF2, SHA512)
 }
 
 // newSalt returns a salt of n bytes: prefix followed by random bytes.
@@ -149,9 +149,9 @@ func parseHash(text string) (*hash, error) {
 		h.scram, err = scram.Parse(text)
 	case strings.HasPrefix(text, "$"):
 		err = fault.New("unknown kind of hash",
-			"supported are argon2id, bcrypt, scram-sha-256, and Mosquitto's $6$ and $7$; `myelin passwd` makes one")
+			"supported: argon2id, bcrypt, scram-sha-256, and Mosquitto's $6$ and $7$; create one with `myelin passwd`")
 	default:
-		err = fault.New("no hash after the user name", "a password is not written into the file: `myelin passwd` writes its hash")
+		err = fault.New("no hash after the user name", "the file stores hashes, not passwords: use `myelin passwd`")
 	}
 	if err != nil {
 		return nil, err
@@ -183,7 +183,7 @@ func (h *hash) parseArgon2(parts []string) error {
 			return errors.New(malformed)
 		}
 		if n > c.limit {
-			return fmt.Errorf("argon2id: %s may be %d at most", strings.TrimSuffix(c.name, "="), c.limit)
+			return fmt.Errorf("argon2id: %s must be at most %d", strings.TrimSuffix(c.name, "="), c.limit)
 		}
 		*c.to = n
 	}
@@ -191,7 +191,7 @@ func (h *hash) parseArgon2(parts []string) error {
 		return errors.New("argon2id: m must be at least 8 times p")
 	}
 	if h.n > maxArgonWork/h.memory {
-		return fmt.Errorf("argon2id: m times t may be %d at most", maxArgonWork)
+		return fmt.Errorf("argon2id: m times t must be at most %d", maxArgonWork)
 	}
 	return h.decodeSaltAndSum(base64.RawStdEncoding, parts[4], parts[5], 4, 64)
 }
@@ -212,7 +212,7 @@ func (h *hash) parseBcrypt() error {
 func (h *hash) parseSHA512(parts []string) error {
 	h.scheme = schemeSHA512
 	if (len(parts) == 4 && len(parts[3]) == 86) || (len(parts) == 5 && strings.HasPrefix(parts[2], "rounds=")) {
-		return fault.New("this $6$ is a hash of crypt(3), as `openssl passwd -6` writes it, not Mosquitto's",
+		return fault.New("this $6$ is a crypt(3) hash, as written by `openssl passwd -6`, not a Mosquitto hash",
 			"use `myelin passwd` to hash the password")
 	}
 	if len(parts) != 4 {

@@ -25,30 +25,30 @@ const TokenMethod = "OAUTH2-JWT"
 
 // JWTOptions configure which tokens are valid, and which claims are used.
 type JWTOptions struct {
-	// File, or list of files, with the keys that sign tokens: PEM with public keys or certificates, a JWK or a set of
-	// them, or a secret of at least 32 bytes. They are read again when they change.
+	// File, or list of files, with the token signing keys: PEM public keys or certificates, a JWK or JWK set, or a
+	// secret of at least 32 bytes. The files are reloaded when they change.
 	Keys []string `key:"keys,file"`
-	// URL of a JWK set, `http://` or `https://`. Needs `audience`. Keys stay in use while the server cannot be reached.
+	// URL of a JWK set, `http://` or `https://`. Requires `audience`. Keys stay in use while the server is unreachable.
 	URL string `key:"url" check:"web"`
-	// How often the set is fetched. It is also fetched when a token names an unknown key, at most every ten seconds.
+	// How often the JWK set is fetched. A token with an unknown key also triggers a fetch, at most every ten seconds.
 	Refresh time.Duration `key:"refresh" default:"1h" range:"10s..720h"`
-	// Accepted algorithms. None: every algorithm that fits the key. A key is never used for an algorithm of another
-	// kind.
+	// Accepted algorithms. None: every algorithm that matches the key. A key is never used with an algorithm of another
+	// type.
 	Algorithms []string `key:"algorithms" words:"HS256 HS384 HS512 RS256 RS384 RS512 PS256 PS384 PS512 ES256 ES384 ES512 EdDSA"`
-	// Required claim `iss`. Empty: any.
+	// Required value of the `iss` claim. Empty: any.
 	Issuer string `key:"issuer"`
-	// Accepted values of the claim `aud`. None: any.
+	// Accepted values of the `aud` claim. None: any.
 	Audience []string `key:"audience"`
-	// Tolerated clock difference for `exp` and `nbf`.
+	// Allowed clock skew for `exp` and `nbf`.
 	Leeway time.Duration `key:"leeway" default:"30s" range:"0..1h"`
-	// Claim with the user name, which replaces the user name in the CONNECT.
+	// Claim containing the user name, which replaces the user name in CONNECT.
 	Username string `key:"username" default:"sub" check:"claim"`
-	// Claim with the client identifier that the client must use. Empty: any.
+	// Claim containing the required client ID. Empty: any client ID.
 	ClientID string `key:"client_id"`
-	// Claim with ACL rules for the client, see docs/tasks/authorization.md. Empty: none.
+	// Claim containing ACL rules for the client; see docs/tasks/authorization.md. Empty: none.
 	Rules string `key:"rules"`
-	// Claim with roles of the client, from the ACL file or from the store. A dot leads into an object, as
-	// in `realm_access.roles`. Empty: none.
+	// Claim containing the client's roles, as defined in the ACL file or the store. Use dots for nested claims, as in
+	// `realm_access.roles`. Empty: none.
 	Roles string `key:"roles"`
 }
 
@@ -333,7 +333,7 @@ func (m *jwt) claims(r *request, payload []byte, now time.Time) (x answer, err e
 			return x, err
 		}
 		if id != r.Client.ID {
-			return answer{verdict: no, code: packet.ClientIdentifierNotValid, why: "the token is for client identifier " + quote(id)}, nil
+			return answer{verdict: no, code: packet.ClientIdentifierNotValid, why: "the token is for client ID " + quote(id)}, nil
 		}
 	}
 	delete(c, "") // an empty setting names no claim

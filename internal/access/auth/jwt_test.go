@@ -179,7 +179,7 @@ func TestClaims(t *testing.T) {
 		{good("name", nil), "claim name contains no valid name"},
 		{good("name", 7), "claim name contains no valid name"},
 		{good("name", "a\x00"), "claim name contains no valid name"},
-		{good("device", "d"), `the token is for client identifier \"d\"`},
+		{good("device", "d"), `the token is for client ID \"d\"`},
 		{good("device", nil), "claim device contains no valid name"},
 		{good("acl", "all"), "claim acl: expected a list of rules"},
 		{good("acl", []any{map[string]any{"allow": "publish", "topics": []string{"a"}}}), ""},

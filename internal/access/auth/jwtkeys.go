@@ -92,7 +92,7 @@ func parseTokenKeys(file []byte) ([]tokenKey, error) {
 	}
 	k, err := newTokenKey(bytes.TrimSuffix(bytes.TrimSuffix(file, []byte("\n")), []byte("\r")))
 	if err != nil {
-		return nil, fault.New(err.Error(), "`openssl rand -hex 32` makes one")
+		return nil, fault.New(err.Error(), "generate one with `openssl rand -hex 32`")
 	}
 	return []tokenKey{k}, nil
 }

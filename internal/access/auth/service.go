@@ -22,24 +22,24 @@ import (
 
 // ServiceOptions configure the HTTP service.
 type ServiceOptions struct {
-	// URL of the HTTP auth service. It gets a POST request for each client, see docs/tasks/authentication.md.
+	// URL of the HTTP auth service. It receives a POST request for each client; see docs/tasks/authentication.md.
 	URL string `key:"url" check:"web"`
-	// Form of the requests and answers: `myelin`; `emqx` for a service that was written for EMQX 5, which also takes
-	// `body`, `topic_body` and `header` in the file; or `home-assistant` for the Supervisor's check of Home Assistant's
+	// Request and response format: `myelin`; `emqx` for a service written for EMQX 5, which also uses `body`,
+	// `topic_body` and `header` in the file; or `home-assistant` to have the Supervisor authenticate Home Assistant
 	// users, who may then use all topics.
 	Protocol string `key:"protocol" default:"myelin" words:"myelin home-assistant emqx"`
-	// URL that decides where the clients of the service may publish and subscribe. It needs the protocol `emqx` and
-	// `topic_body`. Empty: the ACL decides.
+	// URL that authorizes publishing and subscribing for clients authenticated by the service. Requires the `emqx`
+	// protocol and `topic_body`. Empty: the ACL decides.
 	TopicURL string `key:"topic_url" check:"web"`
-	// File with a token that is sent as `Authorization: Bearer`, or as the Supervisor expects it. Empty: none.
+	// File with a token that is sent as `Authorization: Bearer`, or in the form the Supervisor expects. Empty: none.
 	TokenFile string `key:"token_file,file"`
-	// Longest time for a request. After it the client is told to try again (MQTT 5: reason code 0x88).
+	// Request timeout. When it expires, the client is asked to try again later (MQTT 5: reason code 0x88).
 	Timeout time.Duration `key:"timeout" default:"3s" range:"10ms..1m"`
-	// Number of simultaneous requests to each URL. Further clients wait for up to `timeout`, and are then told that the
-	// server is busy.
+	// Maximum concurrent requests to each URL. Additional clients wait for up to `timeout`, then are refused with
+	// "server busy".
 	Requests int `key:"requests" default:"32" range:"1..10000"`
-	// Longest time for which an answer is cached, if the service allows caching. With `emqx`: time for which a
-	// connection keeps an answer about a topic, unless the service is unavailable. 0: never.
+	// Maximum time to cache a response, if the service allows caching. With `emqx`: how long a connection caches a
+	// response about a topic, unless the service is unavailable. 0: no caching.
 	Cache time.Duration `key:"cache" default:"5m" range:"0..24h"`
 
 	// Body and TopicBody are the requests to URL and TopicURL in the protocol emqx.
@@ -130,7 +130,7 @@ func (s *service) tokenHeader() (map[string]string, error) {
 	}
 	token := strings.TrimSpace(readable.Secret(text))
 	if token == "" {
-		return nil, fault.Faults{{Where: s.o.TokenFile, What: "the file is empty", Hint: "write the token for the service into it"}}
+		return nil, fault.Faults{{Where: s.o.TokenFile, What: "the file is empty", Hint: "put the auth service's token in it"}}
 	}
 	if s.o.Protocol == supervisorProtocol { // it takes Authorization for the user's login
 		return map[string]string{"X-Supervisor-Token": token}, nil

@@ -118,7 +118,7 @@ func (s *Stored) refusalReason(name, method string, c *broker.Client) string {
 	case method != Identity && !slices.Contains(u.Methods, method):
 		return "a stored user has this name, and does not list the method " + method
 	case u.ClientID != "" && u.ClientID != c.ID:
-		return "the user may only use the client identifier " + quote(u.ClientID)
+		return "the user may only use the client ID " + quote(u.ClientID)
 	case s.OnlyMarkedPlain && !u.Plain && (strings.HasPrefix(c.Listener, "tcp:") || strings.HasPrefix(c.Listener, "ws:")):
 		return textNeedsTLS
 	}

@@ -67,12 +67,12 @@ func (auth *Authenticator) refusalReason(name, method string, c *broker.Client) 
 	name = comparableName(name)
 	for u := range s.Table.Users { // a linear search is enough for the users of one home
 		if strings.EqualFold(comparableName(u.Name), name) {
-			return "Home Assistant takes this name for " + quote(u.Name) + ", which is a stored user"
+			return "Home Assistant treats this name as " + quote(u.Name) + ", which is a stored user"
 		}
 	}
 	for removed := range s.Table.RemovedNames {
 		if strings.EqualFold(comparableName(removed), name) && s.user(removed) == nil && s.bars(removed, method) {
-			return "Home Assistant takes this name for " + quote(removed) + ", a stored user that was removed"
+			return "Home Assistant treats this name as " + quote(removed) + ", a stored user that was removed"
 		}
 	}
 	return ""

@@ -74,7 +74,7 @@ func parseUsers(name string, file, key []byte) (*users, fault.Faults) {
 		case twice && u.byName[user] == nil:
 			note(n, fault.New("user "+quote(user)+" also has an invalid line", fmt.Sprintf("correct or delete line %d", first)))
 		case twice:
-			note(first, fault.New("user "+quote(user)+" is listed twice", fmt.Sprintf("line %d counts; delete this one", n)))
+			note(first, fault.New("user "+quote(user)+" is listed twice", fmt.Sprintf("line %d is used; delete this one", n)))
 			u.byName[user] = h
 		default:
 			u.byName[user] = h
@@ -178,7 +178,7 @@ func loadUsers(name string, key []byte) (*users, error) {
 		return nil, fault.Faults{{
 			Where: name,
 			What:  "the password file is empty",
-			Hint:  "`myelin passwd` adds users; a line `" + noUsers + "` says that there are none",
+			Hint:  "`myelin passwd` adds users; a line `" + noUsers + "` marks the file as intentionally empty",
 		}}
 	}
 	u, faults := parseUsers(name, text, key)

@@ -48,8 +48,8 @@ const (
 	issueCheck = time.Hour       // the longest time between two checks for missing or overdue certificates
 )
 
-const issueHint = "the broker must reach the authority and write to acme.cache; " +
-	"the authority must reach this machine by that name, on port 443 or, with acme.http, on port 80"
+const issueHint = "the broker must be able to reach the CA and write to acme.cache; " +
+	"the CA must be able to reach this machine by that name, on port 443 or, with acme.http, on port 80"
 
 // NewACME checks the options and reads the cache. It sends no requests before Run.
 func NewACME(o ACMEOptions) (*ACME, error) {
@@ -211,7 +211,7 @@ func CheckDomain(d string) error {
 	case strings.Contains(d, "*"):
 		return fmt.Errorf("%q: wildcards need a DNS challenge, which is not supported", d)
 	case !strings.Contains(strings.Trim(d, "."), "."):
-		return fmt.Errorf("%q: authorities need a name with a dot", d)
+		return fmt.Errorf("%q: CAs require a name with a dot", d)
 	case net.ParseIP(d) != nil:
 		return fmt.Errorf("%q is an address, not a host name", d)
 	case d != strings.ToLower(d):

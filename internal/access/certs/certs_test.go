@@ -528,7 +528,7 @@ func TestFaults(t *testing.T) {
 	f(crl(w.path("ok.crl"), w.ca.Revoke("ok2.crl", later)), "two lists of root")
 	o := w.o
 	o.Clients = Optional
-	f(o, "needs authorities")
+	f(o, "requires a CA")
 	o = w.o
 	o.Username = "cn"
 	f(o, "user name from certificates needs client certificates")
@@ -536,12 +536,12 @@ func TestFaults(t *testing.T) {
 	o.Clients = Optional
 	o.ClientCA = w.ca.File
 	o.ClientID = "cn"
-	f(o, "client identifiers from certificates need certificates that are required")
+	f(o, "client IDs from certificates need client certificates to be required")
 	f(Options{}, "no certificate is configured")
 	o = w.o
 	o.MinVersion = tls.VersionTLS13
 	o.MaxVersion = tls.VersionTLS12
-	f(o, "the newest TLS version is below the oldest")
+	f(o, "the maximum TLS version is below the minimum")
 }
 
 func TestWarnings(t *testing.T) {
@@ -972,7 +972,7 @@ func TestTrusts(t *testing.T) {
 			t.Errorf("%s: told %d times, want %d", what, heard, calls)
 		}
 	}
-	const gone = "no authority of its certificate"
+	const gone = "its certificate's CA is no longer trusted"
 	check("nothing", func(*Options) {}, 0, "", "")
 	check("one less", func(o *Options) { o.ClientCA = w.ca.File }, 1, "", gone)
 	old := time.Now().Add(-time.Minute)

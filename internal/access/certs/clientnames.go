@@ -82,7 +82,7 @@ func ParseTemplate(s string) (*Template, error) {
 		rest = more
 	}
 	if fields == 0 {
-		return nil, fmt.Errorf("%q contains no field: write one of %s, or a text with fields in braces", s, strings.Join(Fields(), ", "))
+		return nil, fmt.Errorf("%q contains no field: use one of %s, or a template with fields in braces", s, strings.Join(Fields(), ", "))
 	}
 	return t, nil
 }
@@ -177,7 +177,7 @@ func subject(c *x509.Certificate, oid asn1.ObjectIdentifier) (string, error) {
 func (s *Set) Identify(cs *tls.ConnectionState) (username, clientID string, err error) {
 	p := s.now.Load()
 	if cs != nil && cs.NegotiatedProtocol == acme.ALPNProto {
-		return "", "", errors.New("this is a connection of an ACME authority that checks the domain")
+		return "", "", errors.New("this is a connection from an ACME CA validating the domain")
 	}
 	if (p.user == nil && p.id == nil) || cs == nil || len(cs.VerifiedChains) == 0 {
 		return "", "", nil

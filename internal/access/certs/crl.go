@@ -110,7 +110,7 @@ func (l *loader) list(ls *lists, file string, der []byte, authorities []*x509.Ce
 	case authorities == nil:
 		return // already reported
 	case err != nil:
-		l.fault(file, "revocation list: "+err.Error(), "an authority with that name has another key, or may not sign lists")
+		l.fault(file, "revocation list: "+err.Error(), "a CA with that name has a different key or may not sign revocation lists")
 		return
 	case partial != nil:
 		l.fault(file, "revocation list: "+partial.Error(),
@@ -126,7 +126,7 @@ func (l *loader) list(ls *lists, file string, der []byte, authorities []*x509.Ce
 		return
 	}
 	if !r.NextUpdate.IsZero() {
-		then := ", and then the clients of that authority are refused"
+		then := ", after which that CA's clients are refused"
 		if l.o.Lenient {
 			then = ", and is used until there is a newer one"
 		}
@@ -146,7 +146,7 @@ func (l *loader) list(ls *lists, file string, der []byte, authorities []*x509.Ce
 			RawTBSRevocationList: r.RawTBSRevocationList, Signature: r.Signature, SignatureAlgorithm: r.SignatureAlgorithm,
 		}
 		l.warnings = append(l.warnings, fmt.Sprintf("%s: the issuer of a revocation list, %s, is not in %s; "+
-			"the list applies only to clients that send that authority along", file, signerName, l.o.ClientCA))
+			"the list applies only to clients that send that CA's certificate", file, signerName, l.o.ClientCA))
 	}
 	ls.by[signer] = append(ls.by[signer], x)
 }
@@ -174,7 +174,7 @@ func (ls *lists) check(s *tls.ConnectionState, now time.Time) error {
 	if len(s.PeerCertificates) == 0 {
 		return nil // a certificate is optional here, or else the handshake has already failed
 	}
-	err := errors.New("client certificate: no chain leads to an authority")
+	err := errors.New("client certificate: no chain leads to a CA")
 	for _, chain := range s.VerifiedChains {
 		if err = ls.chain(chain, now); err == nil {
 			return nil
@@ -223,7 +223,7 @@ func (s *Set) Trusts(cs *tls.ConnectionState) error {
 	case len(cs.PeerCertificates) == 0:
 		return nil
 	}
-	err := errors.New("no authority of its certificate is trusted any more")
+	err := errors.New("its certificate's CA is no longer trusted")
 	for _, chain := range cs.VerifiedChains {
 		if !j.roots[issuerOf(chain[len(chain)-1])] {
 			continue

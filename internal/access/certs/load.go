@@ -46,7 +46,7 @@ func load(o Options, now time.Time) (p *snapshot, seen follow.Files, faults faul
 		DynamicRecordSizingDisabled: true,
 	}
 	if c.MaxVersion != 0 && c.MaxVersion < c.MinVersion {
-		l.fault("", "the newest TLS version is below the oldest", "")
+		l.fault("", "the maximum TLS version is below the minimum", "")
 	}
 	if o.Chain != "" {
 		l.authorities = l.certificates(o.Chain, l.read(o.Chain))
@@ -76,7 +76,7 @@ func load(o Options, now time.Time) (p *snapshot, seen follow.Files, faults faul
 	p.user = l.template("user name", o.Username)
 	p.id = l.template("client identifier", o.ClientID)
 	if p.id != nil && o.Clients == Optional { // a client without a certificate could use any identifier
-		l.fault("", "client identifiers from certificates need certificates that are required", "require them")
+		l.fault("", "client IDs from certificates need client certificates to be required", "require them")
 	}
 	if o.Peers && len(l.faults) == 0 {
 		l.verifyOwnChain(c, &p.server[0])
@@ -319,7 +319,7 @@ func (l *loader) clients(c *tls.Config, j *clientCheck) [32]byte {
 		c.ClientAuth = tls.RequireAndVerifyClientCert
 	}
 	if l.o.ClientCA == "" {
-		l.fault("", "checking client certificates needs authorities", "name a file with their certificates")
+		l.fault("", "verifying client certificates requires a CA", "specify a file of CA certificates")
 		return [32]byte{}
 	}
 	text := l.read(l.o.ClientCA)
@@ -335,10 +335,10 @@ func (l *loader) clients(c *tls.Config, j *clientCheck) [32]byte {
 	for _, a := range authorities {
 		switch {
 		case lists.revoked(a, authorities):
-			l.warn("%s: %s is revoked, and no longer trusted", l.o.ClientCA, name(a))
+			l.warn("%s: %s is revoked and no longer trusted", l.o.ClientCA, name(a))
 			continue
 		case !a.IsCA:
-			l.warn("%s: %s is not the certificate of an authority: only this certificate itself is accepted", l.o.ClientCA, name(a))
+			l.warn("%s: %s is not a CA certificate: only this certificate itself is accepted", l.o.ClientCA, name(a))
 		}
 		l.expiries = append(l.expiries, expiry{
 			file:        l.o.ClientCA,

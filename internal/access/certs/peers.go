@@ -42,8 +42,8 @@ func (l *loader) verifyOwnChain(c *tls.Config, own *Certificate) {
 		chain, err = verifyPeer(chain, c.ClientCAs)
 	}
 	if err != nil {
-		l.fault(own.File, "it is not valid with the authorities in "+l.o.ClientCA+": "+err.Error(),
-			"renew it, or add its authority to that file on all nodes first")
+		l.fault(own.File, "it cannot be verified with the CAs in "+l.o.ClientCA+": "+err.Error(),
+			"renew it, or add its CA to that file on all nodes first")
 		return
 	}
 	own.NotAfter = firstToExpire(chain).NotAfter

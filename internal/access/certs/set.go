@@ -85,7 +85,7 @@ type Issuer interface {
 	list() []Certificate
 }
 
-var errNotIssued = errors.New("the authority has not issued a certificate yet")
+var errNotIssued = errors.New("the CA has not issued a certificate yet")
 
 // Pair names the files of one server certificate.
 type Pair struct {

@@ -80,7 +80,7 @@ func newKeys(useECDSA bool, now time.Time) (s storedKeys, err error) {
 func parseKeys(text []byte) (*authorityKeys, error) {
 	var s storedKeys
 	if err := json.Unmarshal(text, &s); err != nil {
-		return nil, fmt.Errorf("read the keys of the authority: %w", err)
+		return nil, fmt.Errorf("read the CA keys: %w", err)
 	}
 	root, err := x509.ParseCertificate(s.Root)
 	signer, errSigner := x509.ParsePKCS8PrivateKey(s.Signer)
@@ -89,7 +89,7 @@ func parseKeys(text []byte) (*authorityKeys, error) {
 	k.signer, _ = signer.(crypto.Signer)
 	k.server, _ = server.(crypto.Signer)
 	if err != nil || k.signer == nil || k.server == nil {
-		return nil, errors.Join(errors.New("the stored keys of the authority are damaged"), err, errSigner, errServer)
+		return nil, errors.Join(errors.New("the stored CA keys are damaged"), err, errSigner, errServer)
 	}
 	return k, nil
 }

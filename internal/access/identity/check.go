@@ -86,7 +86,7 @@ func (u *User) Check() error {
 	if len(u.Roles) > maxRoles || len(u.Attributes) > maxAttributes {
 		return fmt.Errorf("a user has at most %d roles and %d attributes", maxRoles, maxAttributes)
 	}
-	err := cmp.Or(CheckUserName(u.Name), checkText("the client identifier", u.ClientID))
+	err := cmp.Or(CheckUserName(u.Name), checkText("the client ID", u.ClientID))
 	for _, r := range u.Roles {
 		err = cmp.Or(err, CheckRoleName(r))
 	}

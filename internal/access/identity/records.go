@@ -117,7 +117,7 @@ func (u *User) Value() []byte {
 	return b
 }
 
-var errFormat = errors.New("it is damaged, or a later version has written it")
+var errFormat = errors.New("it is damaged, or was written by a newer version")
 
 // parseUser decodes a user's record. The callback decodes the line that holds the user's Profile. To save memory, the
 // user's other strings share one allocation, which is about 80 bytes for a typical device.

@@ -178,7 +178,7 @@ func (c *Client) Final(message []byte) ([]byte, error) {
 	limit := cmp.Or(c.MaxIterations, maxIterations)
 	n, err := strconv.Atoi(parts[2][2:])
 	if err != nil || n < minIterations || n > limit {
-		return nil, fmt.Errorf("%w: the server requests %q iterations, allowed are %d to %d", ErrMalformed, parts[2][2:],
+		return nil, fmt.Errorf("%w: the server requests %q iterations, but the allowed range is %d to %d", ErrMalformed, parts[2][2:],
 			minIterations, limit)
 	}
 	v, key, err := derive(c.Password, salt, n)

@@ -50,7 +50,7 @@ func TestSettingOverflow(t *testing.T) {
 	var x struct {
 		Size int32 `key:"size,bytes" range:"0..1024GiB"`
 	}
-	const want = "a 32-bit program takes less than 2GiB"
+	const want = "32-bit builds require less than 2GiB"
 	if _, hint := Keys(reflect.TypeOf(x))[0].Set(&x, "8GiB"); hint != want || x.Size != 0 {
 		t.Errorf("got %d and the hint %q, want 0 and %q", x.Size, hint, want)
 	}

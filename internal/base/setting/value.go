@@ -127,7 +127,7 @@ func (k Key) setNumber(field reflect.Value, v string) (what, hint string) {
 	}
 	overflowsInt := field.CanInt() && field.OverflowInt(n)
 	if overflowsInt && k.Max < math.MaxInt64 { // the range was written for 64 bits
-		return fault.Quote(v) + " is out of range", "a 32-bit program takes less than " + k.FormatNumber(1<<31)
+		return fault.Quote(v) + " is out of range", "32-bit builds require less than " + k.FormatNumber(1<<31)
 	}
 	overflowsUint := field.CanUint() && (n < 0 || field.OverflowUint(uint64(n)))
 	if overflowsInt || overflowsUint {

@@ -142,7 +142,7 @@ func decode(name string, k setting.Key, n *yaml.Node, field any) fault.Faults {
 	}
 	what := reworded(err)
 	if what == "expected text" {
-		return at(name, n, k.Name+": "+what, "YAML reads [ and { as a list and as keys: put such a value in quotes, as in '[a, b]'")
+		return at(name, n, k.Name+": "+what, "in YAML, [ starts a list and { starts a mapping: put such a value in quotes, as in '[a, b]'")
 	}
 	return at(name, n, k.Name+": "+what, "")
 }

@@ -75,7 +75,7 @@ func unknownKeyHint(word string, keys []setting.Key, section string) string {
 	slices.Sort(longer)
 	place := func(n string) string {
 		if slices.Contains(places[n], "") {
-			return "at the top of the file, in no section"
+			return "at the top level, outside any section"
 		}
 		return "in section " + strings.Join(places[n], " or ")
 	}

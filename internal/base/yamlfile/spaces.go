@@ -56,7 +56,7 @@ func spaceFault(name string, line int, r rune) fault.Fault {
 	case '\u00A0', '\u202F':
 		what = fmt.Sprintf("a no-break space (%U)", r)
 	}
-	return fault.Fault{Where: name, Line: line, What: "not valid YAML: " + what + " stands where YAML needs a space",
+	return fault.Fault{Where: name, Line: line, What: "not valid YAML: " + what + " found where YAML needs a space",
 		Hint: "replace it with plain spaces, here and in the other lines"}
 }
 

@@ -70,7 +70,7 @@ func parse(name string, text []byte, limit, valueLimit int, table string) (*yaml
 			Where: name,
 			Line:  second.Line,
 			What:  "a second document",
-			Hint:  "keep one document: everything from the line `---` on is left out",
+			Hint:  "keep one document: everything from the line `---` on is ignored",
 		}}
 	} else if !errors.Is(err, io.EOF) {
 		faults = fault.Faults{syntaxFault(name, text, err)}
@@ -103,7 +103,7 @@ func syntaxFault(name string, file []byte, err error) fault.Fault {
 	}
 	if line := unquotedBraces(file, err); line > 0 {
 		f.Line = line
-		f.What = "not valid YAML: a text with { has no quotes"
+		f.What = "not valid YAML: text containing { must be quoted"
 		f.Hint = BracesHint
 	}
 	return f

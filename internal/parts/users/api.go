@@ -46,7 +46,7 @@ func (a *API) operations() []api.Operation {
 		editorOp(a, "user-password", post, "/access/users/{user}/password",
 			"Change a user's password. The old one works until the new one is first used.", newPassword),
 		editorOp(a, "user-allow", post, "/access/users/{user}/allow",
-			"Allow a user to publish or subscribe to topics that no rule covers. The rule goes into a role of its own.", allowUser),
+			"Allow a user to publish or subscribe to topics that no rule covers. The rule goes into a dedicated role.", allowUser),
 		editorOp(a, "user-disable", post, "/access/users/{user}/disable",
 			"Disable a user and disconnect its clients. Its sessions are kept, and its wills are not published.", disableUser),
 		editorOp(a, "user-enable", post, "/access/users/{user}/enable", "Re-enable a disabled user.", enableUser),
@@ -58,7 +58,7 @@ func (a *API) operations() []api.Operation {
 		editorOp(a, "user-kinds", get, "/access/kinds", "List the device kinds that have predefined settings and ACL rules.", kinds),
 		editorOp(a, "role-list", get, "/access/roles", "List the stored roles with their rules.", roles),
 		editorOp(a, "role-set", post, "/access/roles/{role}",
-			"Add a role, or replace its rules. The answer lists the subscriptions that end.", setRole),
+			"Add a role, or replace its rules. The response lists the subscriptions that are removed.", setRole),
 		editorOp(a, "role-remove", del, "/access/roles/{role}", "Remove a role that is not assigned to any user.", removeRole),
 		editorOp(a, "token-list", get, "/access/tokens", "List API tokens.", listTokens),
 		editorOp(a, "token-add", post, "/access/tokens", "Create an API token and show it once.", addToken),
@@ -88,7 +88,7 @@ func editorOp[In, Out any](a *API, name, method, path, doc string, f func(contex
 	return api.Op(name, method, path, need, doc, func(ctx context.Context, s *api.Server, in *In) (out Out, err error) {
 		if a.Accounts == nil {
 			return out, api.Problem{
-				Status: http.StatusConflict, Detail: "this broker stores no users, roles and tokens",
+				Status: http.StatusConflict, Detail: "this broker does not store users, roles or tokens",
 				Hint: "start a new one with `myelin serve --init`, or set `identity.enabled: true` and restart it; " +
 					"see docs/tasks/users.md first, because it then denies what no rule allows",
 			}
@@ -124,11 +124,11 @@ func ProblemOf(err error) error {
 
 // userFields are parameters that describe a user.
 type userFields struct {
-	Role      []string `json:"role,omitempty" doc:"Its roles, in the order in which their rules are checked. They replace those that it has."`
-	Attribute []string `json:"attribute,omitempty" doc:"NAME=VALUE, for %{NAME} in the rules of roles. NAME= removes an attribute."`
-	ClientID  *string  `json:"client_id,omitempty" doc:"The only client identifier that it may use. Empty: any."`
-	Method    []string `json:"method,omitempty" doc:"Other methods of authentication that may vouch for it, such as certificate or jwt."`
-	Plain     *bool    `json:"plain,omitempty" doc:"It connects without TLS."`
+	Role      []string `json:"role,omitempty" doc:"Roles, in the order their rules are checked. Replaces the current roles."`
+	Attribute []string `json:"attribute,omitempty" doc:"NAME=VALUE, for %{NAME} in role rules. NAME= removes an attribute."`
+	ClientID  *string  `json:"client_id,omitempty" doc:"The only client ID that the user may use. Empty: any."`
+	Method    []string `json:"method,omitempty" doc:"Other authentication methods allowed for this user, such as certificate or jwt."`
+	Plain     *bool    `json:"plain,omitempty" doc:"The user connects without TLS."`
 }
 
 func (f *userFields) fields() accounts.Fields {
@@ -136,9 +136,9 @@ func (f *userFields) fields() accounts.Fields {
 }
 
 type addUserIn struct {
-	User     string          `json:"user" use:"argreq" doc:"Its name: one line of up to 256 bytes. Tasmota, ESPHome and Shelly take fewer names."`
-	Kind     string          `json:"kind,omitempty" doc:"Kind of device, which has a role with its topics: tasmota, esphome, shelly, zigbee2mqtt, home-assistant, app (all topics) or other. Default: other, unless roles are given."`
-	Password api.SecretParam `json:"password,omitempty" doc:"A password of your choice. Without it one is generated, which is safer and far faster to check."`
+	User     string          `json:"user" use:"argreq" doc:"User name: one line of up to 256 bytes. Tasmota, ESPHome and Shelly have stricter rules."`
+	Kind     string          `json:"kind,omitempty" doc:"Kind of device, which selects a role with matching topics: tasmota, esphome, shelly, zigbee2mqtt, home-assistant, app (all topics) or other. Default: other, unless roles are given."`
+	Password api.SecretParam `json:"password,omitempty" doc:"A password of your choice. If omitted, one is generated, which is safer and far faster to check."`
 	userFields
 }
 
@@ -158,7 +158,7 @@ type userIn struct {
 }
 
 type versionIn struct {
-	Version int64 `json:"version,omitempty" doc:"The version that you have seen. The change is refused with 409 if there is a newer one."`
+	Version int64 `json:"version,omitempty" doc:"The version you last read. The change fails with 409 if a newer version exists."`
 }
 
 type setUserIn struct {
@@ -214,7 +214,7 @@ func removeUser(ctx context.Context, e editor, in *userIn) (api.RemovedName, err
 type passwordIn struct {
 	userIn
 	Revoke   bool            `json:"revoke,omitempty" doc:"Revoke the old password now and close its connections."`
-	Password api.SecretParam `json:"password,omitempty" doc:"A password of your choice. Without it one is generated."`
+	Password api.SecretParam `json:"password,omitempty" doc:"A password of your choice. If omitted, one is generated."`
 }
 
 func newPassword(ctx context.Context, e editor, in *passwordIn) (DeviceLogin, error) {
@@ -234,7 +234,7 @@ type allowIn struct {
 
 // Allowance is a rule for one user.
 type Allowance struct {
-	Role string `json:"role" doc:"The role that gets the rule."`
+	Role string `json:"role" doc:"The role to which the rule is added."`
 	Rule string `json:"rule" doc:"The rule in JSON."`
 }
 

@@ -12,7 +12,7 @@ import (
 )
 
 type auditIn struct {
-	User string `query:"user" doc:"Only the changes of this user."`
+	User string `query:"user" doc:"Show only changes to this user."`
 	api.Paging
 }
 
@@ -21,10 +21,10 @@ type AuditEntry struct {
 	Time    time.Time `json:"time"`
 	Who     string    `json:"who" doc:"The token that made the change, or the control socket."`
 	Address string    `json:"address,omitempty"`
-	Of      string    `json:"of" doc:"user, role, token, probe, receiver or forward; backup for a download; import for the rest of a large one."`
+	Of      string    `json:"of" doc:"user, role, token, probe, receiver or forward; backup for a download; import for the remainder of a large import."`
 	Name    string    `json:"name"`
-	Before  string    `json:"before,omitempty" doc:"Absent: it was added."`
-	After   string    `json:"after,omitempty" doc:"Absent: it was removed."`
+	Before  string    `json:"before,omitempty" doc:"Absent for an addition."`
+	After   string    `json:"after,omitempty" doc:"Absent for a removal."`
 	Version uint64    `json:"version" wide:"1" doc:"Changes that were made together have the same version."`
 }
 
@@ -42,7 +42,7 @@ func (a *API) downloaded(ctx context.Context, who api.Sender, file string) error
 func audit(_ context.Context, e editor, in *auditIn) (page api.Page[AuditEntry], err error) {
 	before, err := strconv.ParseUint(cmp.Or(in.Cursor, "0"), 10, 64)
 	if err != nil {
-		return page, api.BadRequest("cursor: it is not from this list", "use next of the previous page")
+		return page, api.BadRequest("cursor: it is not from this list", "use the value of next from the previous page")
 	}
 	err = e.Audit(before, func(x accounts.Entry) bool {
 		if len(page.Items) >= in.Limit {

@@ -17,7 +17,7 @@ func importLimit() int64 {
 }
 
 type exportUsersIn struct {
-	Secrets bool `query:"secrets" doc:"With the hashes of the passwords."`
+	Secrets bool `query:"secrets" doc:"Include password hashes."`
 }
 
 func exportUsers(_ context.Context, e editor, in *exportUsersIn) (api.Stream, error) {
@@ -25,10 +25,10 @@ func exportUsers(_ context.Context, e editor, in *exportUsersIn) (api.Stream, er
 }
 
 type importIn struct {
-	File   api.FileParam `json:"file" use:"argreq" log:"hidden" doc:"The text of the file, up to 256 MiB."`
-	Hash   string        `json:"hash,omitempty" doc:"How EMQX made the column password_hash: md5, sha, sha256 or sha512 with the place of the salt, as in sha256:suffix, sha256:prefix or sha256:disable; or bcrypt, plain, or pbkdf2:MAC_FUN:ITERATIONS."`
-	Prune  bool          `json:"prune,omitempty" doc:"Remove the users that the file does not have. An export also removes roles."`
-	DryRun bool          `json:"dry_run,omitempty" doc:"Only check the file, and count what would change."`
+	File   api.FileParam `json:"file" use:"argreq" log:"hidden" doc:"File contents, up to 256 MiB."`
+	Hash   string        `json:"hash,omitempty" doc:"How EMQX computed the password_hash column: md5, sha, sha256 or sha512 with the salt position, as in sha256:suffix, sha256:prefix or sha256:disable; or bcrypt, plain, or pbkdf2:MAC_FUN:ITERATIONS."`
+	Prune  bool          `json:"prune,omitempty" doc:"Remove users that are not in the file. Importing an export also removes roles."`
+	DryRun bool          `json:"dry_run,omitempty" doc:"Only check the file and count what would change."`
 }
 
 // Import is what an import has changed. It counts users and roles together.
@@ -38,12 +38,12 @@ type Import struct {
 	Changed   int            `json:"changed"`
 	Unchanged int            `json:"unchanged"`
 	Removed   int            `json:"removed"`
-	Ending    int            `json:"ending,omitempty" doc:"After a dry run: the subscriptions that would end, also those of absent clients."`
-	Waiting   int            `json:"waiting,omitempty" doc:"After a dry run: the messages in the queues of their sessions."`
-	Passwords []UserPassword `json:"passwords" doc:"Generated for the new users that had none in the file. They cannot be shown again."`
+	Ending    int            `json:"ending,omitempty" doc:"After a dry run: the subscriptions that would be removed, including those of offline clients."`
+	Waiting   int            `json:"waiting,omitempty" doc:"After a dry run: the messages queued for the affected sessions."`
+	Passwords []UserPassword `json:"passwords" doc:"Passwords generated for new users that had no password in the file. They cannot be shown again."`
 	Reopened  []string       `json:"reopened,omitempty" doc:"Users that were removed or disabled and can connect again, or get another password or method. An old file undoes a revocation."`
-	LeftOut   []string       `json:"left_out,omitempty" doc:"Users of the file that were removed, and stay so. Add one again to import it."`
-	Warnings  []string       `json:"warnings,omitempty" doc:"Changed rights of existing users and roles, denials that probably match nothing, and hints about the new users and left_out."`
+	LeftOut   []string       `json:"left_out,omitempty" doc:"Users in the file that were removed earlier and are skipped. Add a user again to import it."`
+	Warnings  []string       `json:"warnings,omitempty" doc:"Changed permissions of existing users and roles, denials that probably match nothing, and hints about the new users and left_out."`
 
 	batch string // of the passwords
 	by    editor

@@ -13,17 +13,17 @@ import (
 
 // DeviceLogin is what a device needs to connect.
 type DeviceLogin struct {
-	Host      string   `json:"host,omitempty" doc:"Address of the broker. Absent if other machines can reach no listener."`
-	Port      int      `json:"port,omitempty" doc:"Absent with the host."`
-	TLS       bool     `json:"tls" doc:"The port needs TLS."`
+	Host      string   `json:"host,omitempty" doc:"Address of the broker. Absent if no listener is reachable from other machines."`
+	Port      int      `json:"port,omitempty" doc:"Absent if host is absent."`
+	TLS       bool     `json:"tls" doc:"The port requires TLS."`
 	User      string   `json:"user"`
-	Password  string   `json:"password,omitempty" doc:"It is not stored, and cannot be shown again. Absent if it was chosen."`
-	Publish   []string `json:"publish" doc:"Filters of the topics to which it may publish. %c is its client identifier."`
-	Subscribe []string `json:"subscribe" doc:"Filters of the topics to which it may subscribe."`
-	Except    []string `json:"except,omitempty" doc:"Filters of denials that come before some of these."`
-	CA        string   `json:"ca,omitempty" doc:"The certificate of the broker's own authority, in PEM. Absent if it has none."`
-	Settings  string   `json:"settings" doc:"Text for the device, by its kind."`
-	Notes     []string `json:"notes" doc:"What to do with the settings."`
+	Password  string   `json:"password,omitempty" doc:"The password is not stored and cannot be shown again. Absent if you supplied it."`
+	Publish   []string `json:"publish" doc:"Topic filters that the user may publish to. %c is the client ID."`
+	Subscribe []string `json:"subscribe" doc:"Topic filters that the user may subscribe to."`
+	Except    []string `json:"except,omitempty" doc:"Denied topic filters that take precedence over some of these."`
+	CA        string   `json:"ca,omitempty" doc:"Certificate of the built-in CA, in PEM format. Absent without a built-in CA."`
+	Settings  string   `json:"settings" doc:"Settings in the format for this kind of device."`
+	Notes     []string `json:"notes" doc:"Instructions for applying the settings."`
 }
 
 // Text returns the answer for a terminal.
@@ -40,10 +40,10 @@ func (l DeviceLogin) Text() string {
 	}
 	field("user", l.User)
 	if l.Password != "" {
-		field("password", l.Password+"  (it cannot be shown again)")
+		field("password", l.Password+"  (cannot be shown again)")
 	}
-	field("publish", cmp.Or(strings.Join(l.Publish, "  "), "to no topic"))
-	field("subscribe", cmp.Or(strings.Join(l.Subscribe, "  "), "to no topic"))
+	field("publish", cmp.Or(strings.Join(l.Publish, "  "), "no topics"))
+	field("subscribe", cmp.Or(strings.Join(l.Subscribe, "  "), "no topics"))
 	field("except", strings.Join(l.Except, "  "))
 	text += "\n" + l.PasteText() + "\n" + strings.Join(l.Notes, "\n") + "\n"
 	if strings.Contains(text, "myelin-ca.pem") {
@@ -58,7 +58,7 @@ func (l DeviceLogin) PasteText() string {
 		return l.Settings
 	}
 	command := "myelin ctl user password " + phrase.Printable(phrase.ShellWord(l.User))
-	return "Put the device's password in place of " + accounts.NoPassword + ", or get a new one: " + command + "\n\n" + l.Settings
+	return "Replace " + accounts.NoPassword + " with the device's password, or generate a new one: " + command + "\n\n" + l.Settings
 }
 
 // Login returns the settings that a device needs to connect as the named stored user, except for the password.
@@ -88,11 +88,11 @@ func (e editor) login(name, password string) (DeviceLogin, error) {
 		Notes: append([]string{}, s.Notes...),
 	}
 	if len(u.Roles) == 0 {
-		answer.Notes = append(answer.Notes, "The user has no role yet, so it may only do what the file of access rules allows.")
+		answer.Notes = append(answer.Notes, "The user has no role yet, so it may only do what the ACL file allows.")
 	}
 	if strings.ContainsAny(name, "+#/") {
-		answer.Notes = append(answer.Notes, "A name with +, # or / cannot be a level of a topic, so rules with %u allow it nothing. "+
-			"`myelin ctl user allow` gives it topics.")
+		answer.Notes = append(answer.Notes, "A name containing +, # or / is not a valid topic level, so rules with %u grant no access. "+
+			"Use `myelin ctl user allow` to grant access to topics.")
 	}
 	return answer, nil
 }

@@ -10,7 +10,7 @@ import (
 // StoredRole is a role in the store.
 type StoredRole struct {
 	Name    string `json:"name"`
-	Rules   string `json:"rules" doc:"Its rules as a list in JSON."`
+	Rules   string `json:"rules" doc:"The role's rules as a JSON list."`
 	Version uint64 `json:"version" wide:"1"`
 }
 
@@ -38,7 +38,7 @@ type roleIn struct {
 type setRoleIn struct {
 	roleIn
 	Rules  api.FileParam `json:"rules" use:"req" doc:"The rules: a list in YAML or JSON, as in the ACL file, without users, roles and conditions."`
-	DryRun bool          `json:"dry_run,omitempty" doc:"Only check the rules, and list the subscriptions that would end."`
+	DryRun bool          `json:"dry_run,omitempty" doc:"Only check the rules and list the subscriptions that would be removed."`
 	versionIn
 }
 
@@ -46,8 +46,8 @@ type setRoleIn struct {
 type RoleChange struct {
 	Role     string              `json:"role"`
 	Stored   bool                `json:"stored" doc:"False after a dry run."`
-	Ending   int                 `json:"ending" doc:"The number of subscriptions that end, also those of absent clients."`
-	Waiting  int                 `json:"waiting" doc:"The messages in the queues of their sessions. Those of a subscription that ends are not delivered."`
+	Ending   int                 `json:"ending" doc:"Number of subscriptions removed, including those of offline clients."`
+	Waiting  int                 `json:"waiting" doc:"Messages queued for the affected sessions. Messages for a removed subscription are not delivered."`
 	Some     []EndedSubscription `json:"subscriptions" doc:"The first 100 of them."`
 	Warnings []string            `json:"warnings,omitempty" doc:"Denials that probably match nothing."`
 }

@@ -7,7 +7,7 @@ import (
 
 // Seen describes a user's last successful connection.
 type Seen struct {
-	At       time.Time `json:"at,omitzero" doc:"Absent: none is known."`
+	At       time.Time `json:"at,omitzero" doc:"Absent if unknown."`
 	ClientID string    `json:"client_id,omitempty"`
 	Address  string    `json:"address,omitempty"`
 }

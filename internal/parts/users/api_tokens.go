@@ -33,9 +33,9 @@ func listTokens(_ context.Context, e editor, _ *api.None) (page api.Page[api.Lis
 
 type addTokenIn struct {
 	Name   string   `json:"name" use:"argreq" doc:"Name of the token."`
-	Role   string   `json:"role,omitempty" def:"read" enum:"read,operate,admin,provision" doc:"What it may do."`
-	Users  []string `json:"users,omitempty" doc:"With the role provision: the users that it manages. * stands for any text."`
-	Grants []string `json:"grants,omitempty" doc:"With the role provision: the roles that it may grant. It manages no user with another role."`
+	Role   string   `json:"role,omitempty" def:"read" enum:"read,operate,admin,provision" doc:"What the token may do."`
+	Users  []string `json:"users,omitempty" doc:"For the provision role: the users that the token manages. * matches any text."`
+	Grants []string `json:"grants,omitempty" doc:"For the provision role: the roles that the token may grant. It cannot manage users with other roles."`
 }
 
 func addToken(ctx context.Context, e editor, in *addTokenIn) (api.NewToken, error) {

@@ -1,4 +1,4 @@
-# Clients need a password, and may use only the topics of their roles. Add them on the page, or with `myelin ctl user add`.
+# Clients need a password and are limited to the topics their roles allow. Add users in the web UI or with `myelin ctl user add`.
 identity:
   enabled: true
-  plain: marked         # stored users need the mark `plain` to log in without TLS; users of a password file or a service do not
+  plain: marked         # stored users must be marked `plain` to log in without TLS; password file and auth service users are exempt

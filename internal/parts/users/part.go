@@ -33,9 +33,9 @@ var first string
 
 // Settings turn on users, roles and API tokens that are kept in the store.
 type Settings struct {
-	// Whether users, roles and API tokens are kept in the store, where `myelin ctl` and the web UI change them; see
-	// docs/tasks/users.md. The method `identity` then comes before `authentication.methods`, and whatever no rule
-	// allows is denied. It needs a store on disk.
+	// Whether users, roles and API tokens are kept in the store and managed with `myelin ctl` and the web UI; see
+	// docs/tasks/users.md. If enabled, the `identity` method is tried before `authentication.methods`, and anything
+	// that no rule allows is denied. Requires a store on disk.
 	Enabled bool `key:"enabled"`
 	// Which stored users may connect to `tcp://` and `ws://` listeners: `any`, or only those `marked` as plain.
 	Plain string `key:"plain" default:"any" words:"any marked"`
@@ -49,7 +49,7 @@ func finish(c *config.Config, _ map[string]fault.Fault) fault.Faults {
 func check(c config.Config, _ []string, _ *slog.Logger) error {
 	switch {
 	case !c.StoredUsers && c.UsesMethod(auth.Identity):
-		return fault.New("authentication: method identity needs identity.enabled", "write `enabled: true` in section identity")
+		return fault.New("authentication: method identity needs identity.enabled", "set `enabled: true` in the identity section")
 	case c.StoredUsers && c.Durability == "memory":
 		return fault.New("identity.enabled: with `durability: memory` the users would be lost at each stop", "use fsync or async")
 	}

@@ -54,7 +54,7 @@ func removeStoredToken(ctx context.Context, dir, name string) error {
 	})
 	if errors.Is(err, disk.ErrInCluster) {
 		return fault.New(fmt.Sprintf("the token %q stays valid: it belongs to a cluster, and this node is stopped", name),
-			"remove it at a running node; a majority of the nodes must run")
+			"remove it on a running node; a majority of the nodes must be running")
 	}
 	return err
 }

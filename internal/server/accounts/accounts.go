@@ -214,7 +214,7 @@ func (s *Service) change(ctx context.Context, by Actor, dry bool, edit func(*dra
 		before := s.o.Rules.RunTests()
 		failed := slices.DeleteFunc(s.o.Rules.With(d).RunTests(), func(f fault.Fault) bool { return slices.Contains(before, f) })
 		if len(failed) > 0 && !d.revokes {
-			return refuse(ErrConflict, "change the test first, if this is meant", "the file of access rules objects: %w", failed)
+			return refuse(ErrConflict, "if this is intended, change the test first", "a test in the ACL file fails: %w", failed)
 		}
 		if dry {
 			return nil
@@ -236,7 +236,7 @@ func (s *Service) change(ctx context.Context, by Actor, dry bool, edit func(*dra
 // differs from the version that the caller last saw (seen). A seen version of 0 skips the check.
 func expect(what, name string, is, seen uint64) error {
 	if seen != 0 && seen != is {
-		return refuse(ErrConflict, "look at it again", "%s %q: %w", what, name, store.ErrStale)
+		return refuse(ErrConflict, "review the current version", "%s %q: %w", what, name, store.ErrStale)
 	}
 	return nil
 }

@@ -104,7 +104,7 @@ func (f *importFile) check() error {
 	case f.lacksMethod:
 		return refuse(ErrInvalid, hashHint, "%w", errNoMethod)
 	case f.method.name != "" && f.sums+len(f.faults) == 0:
-		return refuse(ErrInvalid, "leave --hash out; if the column password has hashes, call it password_hash",
+		return refuse(ErrInvalid, "omit --hash; if the password column contains hashes, rename it to password_hash",
 			"the file has no password_hash")
 	case f.chosen > maxChosen:
 		f.faults.Sort()
@@ -283,14 +283,14 @@ func (m *importer) revives(x *item) bool {
 	return removed && (x.whole || x.hash != "" || x.chosen != "")
 }
 
-const leftOutHint = "removed users were left out; to get one back, run `myelin ctl user add NAME` and repeat the import; " +
+const leftOutHint = "removed users were skipped; to restore one, run `myelin ctl user add NAME` and repeat the import; " +
 	"for many, first import a CSV file with only the column user"
 
 const needTLSHint = "new users can connect only with TLS; for a device without it, run `myelin ctl user set NAME --plain`; " +
 	"for many, import a CSV file with the columns user and plain"
 
-const recasedHint = "the titles have capitals, so the names of attributes were changed to lower case; " +
-	"a title that begins with attribute. in lower case keeps its spelling"
+const recasedHint = "the column headers contain capitals, so attribute names were changed to lower case; " +
+	"a header that begins with attribute. in lower case keeps its spelling"
 
 // warn adds a warning once.
 func (m *importer) warn(text string) {

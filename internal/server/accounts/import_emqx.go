@@ -54,7 +54,7 @@ func (m hashMethod) convert(x *item) error {
 		return errors.New("the user has a salt, but no password_hash")
 	case x.sum == "":
 	case x.hash != "" || x.chosen != "":
-		return errors.New("the user has password_hash beside a password or a hash")
+		return errors.New("the user has password_hash as well as a password or a hash")
 	case m.name == "plain" && salt != "":
 		return errors.New("the user has a salt, so password_hash is not a plain password")
 	case m.name == "plain":

@@ -33,7 +33,7 @@ func parseImport(text []byte, take func(*item)) (export bool, faults fault.Fault
 				take(x)
 			})
 			if !found && regexp.MustCompile(`"(defaultACLAccess|clients|rolename)"\s*:`).Match(text) {
-				faults = fault.Faults{atLine(1, "this is the file of Mosquitto's dynamic security, which has to be converted first",
+				faults = fault.Faults{atLine(1, "this is a Mosquitto dynamic security file, which must be converted first",
 					"run `myelin config import dynamic-security.json --output users.jsonl`, read its notes, and import users.jsonl")}
 			}
 			return true, faults
@@ -84,7 +84,7 @@ func parseExported(text []byte) (item, error) {
 	}
 	switch {
 	case d.InputOffset() < int64(len(text)):
-		return item{}, errors.New("there is text after the object")
+		return item{}, errors.New("unexpected text after the object")
 	case l.Role != "" && l.User == "" && l.Rules != nil:
 		return item{name: l.Role, rules: l.Rules}, nil
 	case l.User == "" || l.Role != "" || l.Rules != nil:
@@ -169,7 +169,7 @@ func parseTable(text []byte, take func(*item)) (faults fault.Faults) {
 }
 
 const knownTitles = "user, and any of password, hash, kind, roles, client_id, plain, disabled, attribute.NAME, and notes, " +
-	"which is ignored; a file of EMQX has user_id, is_superuser, an empty namespace, and either password, or password_hash and salt"
+	"which is ignored; an EMQX file has user_id, is_superuser, an empty namespace, and either password, or password_hash and salt"
 
 var columnNames = strings.Fields("user password hash kind roles clientid plain disabled passwordhash salt issuperuser namespace")
 
@@ -200,7 +200,7 @@ func parseTitles(row []string) (columns []column, err error) {
 		case c == "role":
 			c = "roles"
 		case c != "" && !slices.Contains(columnNames, c):
-			return nil, fmt.Errorf("column %d has an unknown title", len(columns)+1) // it may be a password
+			return nil, fmt.Errorf("column %d has an unknown header", len(columns)+1) // it may be a password
 		}
 		if c != "" && c != "notes" && has[c] {
 			return nil, fmt.Errorf("there are two columns %s", fault.Quote(title))
@@ -243,7 +243,7 @@ func (x *item) setCell(c column, number int, raw string) (err error) {
 	case c.name == "notes":
 		return nil
 	case c.name == "" && cell != "":
-		return fmt.Errorf("column %d has a value, but no title", number)
+		return fmt.Errorf("column %d has a value but no header", number)
 	case c.name == "namespace" && cell != "":
 		return fmt.Errorf("the user is in the namespace %s, but Myelin has no namespaces; clear the cell, and use roles instead",
 			fault.Quote(cell))
@@ -295,5 +295,5 @@ func parseSwitch(c column, cell string) (*bool, error) {
 	case "no", "false", "0":
 		return new(false), nil
 	}
-	return nil, fmt.Errorf("%s is %s, and not yes or no", c.title, fault.Quote(cell))
+	return nil, fmt.Errorf("%s is %s, expected yes or no", c.title, fault.Quote(cell))
 }

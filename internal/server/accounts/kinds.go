@@ -60,7 +60,7 @@ var kindNames = map[string]struct {
 }{
 	// As the value of a command, 0 clears a setting and 1 restores its default.
 	"tasmota": {regexp.MustCompile(`^([\w.:@-]{2,64}|[A-Za-z2-9_@-])$`), "use 2 to 64 letters, digits and ._:@-"},
-	"esphome": {regexp.MustCompile(`^[a-z0-9_-]+$`), "use the name of the node, which has only small letters, digits, - and _"},
+	"esphome": {regexp.MustCompile(`^[a-z0-9_-]+$`), "use the node name, which contains only lowercase letters, digits, - and _"},
 	"shelly":  {regexp.MustCompile(`^[\w.:@-]{1,64}$`), "use 1 to 64 letters, digits and ._:@-"},
 }
 

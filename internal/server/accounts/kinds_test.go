@@ -132,7 +132,7 @@ func TestShellyWarnsOfALongPrefix(t *testing.T) {
 		plain, want bool
 	}{{31, true, false}, {32, true, true}, {36, true, true}, {36, false, false}} {
 		s := kind.Settings(Login{Reach: Reach{TLSPort: 8883, PlainPort: 1883}, User: strings.Repeat("a", x.length), Plain: x.plain})
-		if strings.Contains(fmt.Sprint(s.Notes), "cuts its topics") != x.want {
+		if strings.Contains(fmt.Sprint(s.Notes), "truncates topics") != x.want {
 			t.Errorf("%+v: got the notes %q", x, s.Notes)
 		}
 	}

@@ -32,7 +32,7 @@ func (d *draft) saveRole(name string, rules []acl.Rule) error {
 	if r := (&identity.Role{Name: name, Rules: text}); old != nil && old.Rules != text && strings.Contains(text, "%u/") {
 		for u := range d.allUsers {
 			if slices.Contains(u.Roles, name) && reachesOthers(u.Name, r) {
-				return refuse(ErrConflict, "take the role from it first", "the user %q would reach topics of other devices", u.Name)
+				return refuse(ErrConflict, "take the role from the user first", "the user %q could access other devices' topics", u.Name)
 			}
 		}
 	}
@@ -86,7 +86,7 @@ func (d *draft) removeRole(name string) error {
 		return refuse(ErrNotFound, "`myelin ctl role list` lists them", "there is no role %s", fault.Quote(name))
 	}
 	if user := d.holder(name); user != "" {
-		return refuse(ErrConflict, "`myelin ctl user list --search "+name+"` lists all who have it",
+		return refuse(ErrConflict, "`myelin ctl user list --search "+name+"` lists the users with this role",
 			"the user %q has the role %q", user, name)
 	}
 	d.putRole(old, name, "")
@@ -130,7 +130,7 @@ func (s *Service) Allow(ctx context.Context, by Actor, name string, publish bool
 		q.Topic = filter.Topic // without $share
 	}
 	if strings.Contains(topic, "%c") || strings.Contains(topic, "%u") || strings.Contains(topic, "%{") { // a client has chosen it
-		return "", "", refuse(ErrInvalid, "write the rule into a role, if that is meant",
+		return "", "", refuse(ErrInvalid, "if this is intended, add the rule to a role",
 			"a rule would read %s as a placeholder", fault.Quote(topic))
 	}
 	added := acl.Rule{Allow: true, Publish: publish, Subscribe: !publish, Topics: []string{q.Topic}, QoS: packet.ExactlyOnce, Retain: true}
@@ -149,7 +149,7 @@ func (s *Service) Allow(ctx context.Context, by Actor, name string, publish bool
 		case now.Allow:
 			return nil
 		case now.Matched:
-			return refuse(ErrConflict, "change that rule, if this is meant", "%s denies it", now.Rule)
+			return refuse(ErrConflict, "if this is intended, change that rule", "%s denies it", now.Rule)
 		}
 		var rules []acl.Rule
 		// If the user does not have the role, its old rules were withdrawn or belonged to another user.

@@ -112,10 +112,10 @@ func (l *Login) needsCAFile() bool { return l.ownCA() || (!l.Plain && l.PrivateC
 func (l *Login) certificateNotes() (notes []string) {
 	switch {
 	case len(l.TLSHosts) == 0:
-		notes = append(notes, "The broker's certificate is not valid for "+l.host()+". Put a name that it covers into tls.names.")
+		notes = append(notes, "The broker's certificate is not valid for "+l.host()+". Add a name that it covers to tls.names.")
 	case l.NeedsName:
 		notes = append(notes,
-			"The broker has a wildcard certificate. If "+l.host()+" is another machine, put the broker's name into tls.names.")
+			"The broker has a wildcard certificate. If "+l.host()+" is another machine, add the broker's name to tls.names.")
 	}
 	if l.PrivateCA {
 		notes = append(notes, "The device must trust the CA that signed tls.cert, or tls.cert itself if it is self-signed.")
@@ -128,17 +128,17 @@ const saveCA = "Save the CA certificate as myelin-ca.pem."
 func tasmota(l *Login) (text string, notes []string) {
 	client := cmp.Or(l.ClientID, tasmotaClient+l.User)
 	notes = []string{
-		"Paste this line into the console of the device's web page.",
+		"Paste this line into the console in the device's web interface.",
 		"If the device does not connect, paste the line again.",
 	}
 	// Tasmota splits a Backlog at semicolons, and replaces %06X and the like in the client identifier. It restores its
 	// default topic in place of one that equals the identifier with which it has started.
 	if client == l.User || strings.ContainsAny(client, ";%") {
 		client = tasmotaClient + l.User
-		notes = append(notes, "Tasmota cannot use the client identifier of this user. Change it first: myelin ctl user set "+
+		notes = append(notes, "Tasmota cannot use this user's client ID. Change it first: myelin ctl user set "+
 			l.User+" --client-id "+client)
 	} else if client != tasmotaClient+l.User && !strings.ContainsAny(client, "+#") {
-		notes = append(notes, "The role does not allow the fallback topic of this client identifier. To allow it: myelin ctl user allow "+
+		notes = append(notes, "The role does not allow the fallback topic for this client ID. To allow it: myelin ctl user allow "+
 			l.User+" subscribe "+shellWord("cmnd/"+client+"_fb/#"))
 	}
 	text = fmt.Sprintf("Backlog MqttHost %s; MqttPort %d; MqttUser %s; MqttPassword %s; MqttClient %s; Topic %[3]s",
@@ -153,7 +153,7 @@ func tasmota(l *Login) (text string, notes []string) {
 	} else if l.ownCA() {
 		notes = append(notes, "Tasmota can only trust this broker if its key is RSA.")
 	}
-	return text + "\n", append(notes, "Most Tasmota plugs lack TLS. Add those with --plain.")
+	return text + "\n", append(notes, "Most Tasmota plugs do not support TLS. Add them with --plain.")
 }
 
 // tasmotaFingerprint returns the fingerprint of an RSA key as Tasmota computes it. It is the SHA-1 hash of three
@@ -181,18 +181,18 @@ func esphome(l *Login) (text string, notes []string) {
 	text = l.yamlFields(fmt.Sprintf("  broker: %q\n  port: %d\n", l.host(), l.port()), "username")
 	text += fmt.Sprintf("  topic_prefix: %q\n", l.User) // by default, the will and the log lack the suffix of the name
 	notes = []string{
-		"Add this to the node's YAML file. The name of the node must be " + l.User + ".",
-		"With name_add_mac_suffix, that name includes the suffix: a node porch needs a user such as porch-a1b2c3.",
+		"Add this to the node's YAML file. The node name must be " + l.User + ".",
+		"With name_add_mac_suffix, the name includes the suffix: a node named porch needs a user such as porch-a1b2c3.",
 		"Unless Home Assistant also uses the node's native API, remove api: or set its reboot_timeout to 0s. " +
 			"Otherwise the node restarts every 15 minutes.",
 	}
 	if l.ownCA() {
 		text += "  certificate_authority: |\n    " + strings.ReplaceAll(strings.TrimSpace(l.CA), "\n", "\n    ") + "\n"
 	} else if !l.Plain {
-		notes = append(notes, "Add the root certificate of the broker's issuer as certificate_authority.")
+		notes = append(notes, "Add the root certificate of the broker's CA as certificate_authority.")
 	}
 	if !l.Plain {
-		notes = append(notes, "TLS needs an ESP32 with the framework esp-idf. Add other devices with --plain.")
+		notes = append(notes, "TLS requires an ESP32 with the esp-idf framework. Add other devices with --plain.")
 	}
 	return text, notes
 }
@@ -205,45 +205,45 @@ func shelly(l *Login) (text string, notes []string) {
 	text = fmt.Sprintf("Server: %s\nUsername: %s\nPassword: %s\nMQTT prefix (Gen2 and later): shellies/%[2]s\n",
 		l.address(), l.User, l.Password)
 	text += "Generic status update over MQTT (Gen2 and later): on\n" // otherwise it reports only what changes
-	notes = []string{"Enable MQTT on the device's web page, enter these, and restart it."}
+	notes = []string{"Enable MQTT in the device's web interface, enter these settings and restart the device."}
 	switch {
 	case l.Plain:
 		text += "Custom MQTT prefix (Gen1): " + l.User + "\n"
-		notes = append(notes, "Gen1 has these settings under Internet & Security, Advanced - Developer Settings.")
+		notes = append(notes, "Gen1 has these settings under Internet & Security > Advanced - Developer Settings.")
 		if len(l.User) > maxShellyPrefix {
-			notes = append(notes, fmt.Sprintf("Gen1 cuts its topics if the prefix is this long. For such a device, "+
+			notes = append(notes, fmt.Sprintf("Gen1 truncates topics with a prefix this long. For such a device, "+
 				"add a user whose name has at most %d characters.", maxShellyPrefix))
 		}
 	case l.needsCAFile():
-		text += "TLS: with the user's certificate authority (user_ca.pem)\n"
+		text += "TLS: user-provided CA (user_ca.pem)\n"
 		notes = append(notes, saveCA+" Upload it in the device's TLS configuration.")
 	default:
-		text += "TLS: with the built-in authorities (ca.pem)\n"
+		text += "TLS: built-in CAs (ca.pem)\n"
 	}
 	if !l.Plain {
-		notes = append(notes, "Gen1 devices lack TLS. Add those with --plain.")
+		notes = append(notes, "Gen1 devices do not support TLS. Add them with --plain.")
 	}
 	if l.ClientID != "" {
 		text += "Client ID: " + l.ClientID + "\n"
 	}
-	return text, append(notes, "If a Shelly's answer is denied, press Allow on its page in Myelin.")
+	return text, append(notes, "If the ACL denies a Shelly's response, click Allow on the device's page in Myelin's web UI.")
 }
 
 func zigbee2mqtt(l *Login) (text string, notes []string) {
 	text = l.yamlFields(fmt.Sprintf("  server: %q\n", l.url()), "user")
-	notes = []string{"Put this into configuration.yaml."}
+	notes = []string{"Add this to configuration.yaml."}
 	if l.needsCAFile() {
 		text += "  ca: /app/data/myelin-ca.pem\n"
-		notes = append(notes, saveCA+" Put the file beside configuration.yaml, and set ca to its path.")
+		notes = append(notes, saveCA+" Put the file next to configuration.yaml and set ca to its path.")
 	}
 	text += "availability:\n  enabled: true\n" // otherwise only its silence shows that a device is dead
-	return text, append(notes, "A second zigbee2mqtt needs a base_topic of its own. To allow one: myelin ctl user allow "+
-		shellWord(l.User)+" publish 'BASE_TOPIC/#', and the same with subscribe.")
+	return text, append(notes, "A second Zigbee2MQTT instance needs its own base_topic. To allow it: myelin ctl user allow "+
+		shellWord(l.User)+" publish 'BASE_TOPIC/#', then repeat with subscribe.")
 }
 
 func homeAssistant(l *Login) (text string, notes []string) {
 	text = fmt.Sprintf("Broker: %s\nPort: %d\nUsername: %s\nPassword: %s\n", l.host(), l.port(), l.User, l.Password)
-	notes = []string{"Enter these in Settings, Devices & services, Add integration, MQTT."}
+	notes = []string{"Enter these values under Settings > Devices & services > Add integration > MQTT."}
 	if l.ClientID != "" {
 		text += "Client ID: " + l.ClientID + "\n"
 	}
@@ -261,7 +261,7 @@ func homeAssistant(l *Login) (text string, notes []string) {
 
 func app(l *Login) (text string, notes []string) {
 	text, notes = l.commands("hello")
-	return text, append(notes, "In Node-RED or MQTT Explorer, enter the host, port, user and password in the settings of the connection.")
+	return text, append(notes, "In Node-RED or MQTT Explorer, enter the host, port, user and password in the connection settings.")
 }
 
 func other(l *Login) (text string, notes []string) { return l.commands("devices/" + l.User + "/hello") }

@@ -136,7 +136,7 @@ func (s *Shelf[T]) write(ctx context.Context, by Actor, name string, old shelved
 		_, err = s.catalog.Change(ctx, store.Change{Edits: []store.Edit{edit}, Audit: entry, Revokes: value == nil})
 	}
 	if errors.Is(err, store.ErrStale) {
-		return refuse(ErrConflict, "look at it again", "%s %q: %w", s.Kind, name, err)
+		return refuse(ErrConflict, "review the current version", "%s %q: %w", s.Kind, name, err)
 	}
 	return err
 }

@@ -55,7 +55,7 @@ func (d *draft) checkScope(s *identity.Scope) error {
 	}
 	if len(s.Users) == 0 || len(s.Grants) == 0 || max(len(s.Users), len(s.Grants)) > maxScope {
 		return refuse(ErrInvalid, "for example --users 'dev-*' --grants tasmota",
-			"a token that provisions needs users and grants, 1 to %d of each", maxScope)
+			"a provisioning token needs users and grants, 1 to %d of each", maxScope)
 	}
 	for _, pattern := range s.Users {
 		if identity.CheckUserName(pattern) != nil {

@@ -83,7 +83,7 @@ func (d *draft) saveUser(old, u *identity.User) error {
 		case r == nil && d.s.fileOfRole(name) == "":
 			return noRole(name)
 		case r != nil && reachesOthers(u.Name, r):
-			return refuse(ErrInvalid, "choose another name", "with the role %s, the name %q reaches topics of other devices", name, u.Name)
+			return refuse(ErrInvalid, "choose another name", "with the role %s, the name %q can access other devices' topics", name, u.Name)
 		}
 	}
 	d.putUser(old, u)

@@ -34,7 +34,7 @@ func serviceLists() []List {
 	return []List{
 		mapping[loginBody]("auth_http.body", flat, readBodyField),
 		mapping[topicBody]("auth_http.topic_body", flat, readBodyField),
-		mapping[serviceHeader]("auth_http.header", "write a text, {file: NAME} or {env: NAME}", readHeaderField),
+		mapping[serviceHeader]("auth_http.header", "write a string, {file: NAME} or {env: NAME}", readHeaderField),
 	}
 }
 

@@ -24,14 +24,14 @@ func checks() map[string]func(v string) (what, hint string) {
 // checkData refuses an empty path, which would be the working directory.
 func checkData(v string) (what, hint string) {
 	if v == "" {
-		return "no directory is named", "name one, or set durability to memory to store nothing"
+		return "no directory specified", "specify one, or set durability to memory to store nothing"
 	}
 	return "", ""
 }
 
 func checkClaim(v string) (what, hint string) {
 	if v == "" {
-		return "no claim is named", "write one such as sub"
+		return "no claim specified", "write one such as sub"
 	}
 	return "", ""
 }
@@ -87,7 +87,7 @@ func checkPage(v string) (what, hint string) {
 		return wrong, try
 	}
 	if strings.ContainsAny(v, "@?#") {
-		return "the URL of the page has no user, query or fragment", try
+		return "the web UI's URL must not have a user, query or fragment", try
 	}
 	return "", ""
 }
@@ -136,7 +136,7 @@ func checkTemplate(v string) (what, hint string) {
 		return "", ""
 	}
 	if _, err := certs.ParseTemplate(v); err != nil {
-		return err.Error(), "write a field, such as cn, or a text with fields in braces, such as {ou}-{cn}"
+		return err.Error(), "write a field, such as cn, or a template with fields in braces, such as {ou}-{cn}"
 	}
 	return "", ""
 }

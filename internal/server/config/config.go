@@ -23,19 +23,19 @@ import (
 // setting.
 type Config struct {
 	// Addresses where clients connect: `tcp://host:port`, `tls://host:port`, `unix:///path/of/socket`,
-	// `ws://host:port/path` or `wss://host:port/path`. The default path is `/mqtt`; `/*` accepts any. Without a host,
-	// all addresses of the machine are used; `localhost` is 127.0.0.1 and ::1. In the file an entry is a URL, or `url`
-	// with the listener's own settings, such as a section `tls`. A flag is repeated for each URL; in the environment,
-	// commas separate them. They replace the list in the file, which replaces the default.
+	// `ws://host:port/path` or `wss://host:port/path`. The default path is `/mqtt`; `/*` accepts any path. Without a
+	// host, the broker listens on all addresses; `localhost` means 127.0.0.1 and ::1. In the file, each entry is either
+	// a URL, or `url` plus the listener's own settings, such as a `tls` section. Repeat the flag for each URL, or
+	// separate URLs with commas in the environment. Both replace the list in the file, which replaces the default.
 	Listeners []Listener `key:"listeners" name:"listen"`
-	// Directory for sessions with their queues, and for retained messages. It is created with mode 0700. A relative
-	// path in the file, and the default, are relative to the file's directory; in the environment, in a flag, or
-	// without a file, to the working directory.
+	// Directory for sessions, their queues and retained messages. It is created with mode 0700. The default, and a
+	// relative path in the configuration file, are relative to that file's directory. A path in the environment or a
+	// flag, or the default without a file, is relative to the working directory.
 	Data string `key:"data,file" default:"myelin-data" check:"data" reload:"restart"`
-	// What an acknowledgement promises: `fsync`: the message is on disk; `async`: it will be within a second; `memory`:
-	// nothing after the broker stops, and `data` is not used.
+	// What an acknowledgement guarantees: `fsync`: the message is on disk; `async`: it will be on disk within a second;
+	// `memory`: nothing survives a broker stop, and `data` is not used.
 	Durability string `key:"durability" default:"fsync" words:"fsync async memory" reload:"restart"`
-	// Whether clients without a client identifier are accepted and get one. `false`: they are refused.
+	// Whether clients with an empty client ID are accepted and assigned one. `false`: they are refused.
 	AllowEmptyClientID bool `key:"allow_empty_client_id" default:"true"`
 	// Loopback address (`127.0.0.1:6060`) that serves Go's profiles under /debug/pprof/. Empty: off.
 	Pprof string `key:"pprof" check:"pprof" reload:"restart"`
@@ -75,8 +75,8 @@ type Source struct {
 
 // Retain holds the setting retain.enabled, which the broker gets inverted as broker.RetainOptions.Disabled.
 type Retain struct {
-	// Whether messages can be retained. `false`: MQTT 5 clients that send one are disconnected (reason code 0x9A);
-	// messages of older clients are delivered and not retained.
+	// Whether messages can be retained. `false`: MQTT 5 clients that publish a retained message are disconnected
+	// (reason code 0x9A); messages from older clients are delivered but not retained.
 	Enabled bool `key:"enabled" default:"true"`
 }
 

@@ -198,7 +198,7 @@ func TestInvalidQuotas(t *testing.T) {
 	for text, want := range map[string]string{
 		"quotas:\n  max_packet_size: 32MiB": "m.yaml:2: quotas.max_packet_size: 32MiB has no effect," +
 			" because limits.max_packet_size is 16MiB",
-		"quotas:\n  max_packet_size: 5": "m.yaml:2: quotas.max_packet_size: 5 is too little",
+		"quotas:\n  max_packet_size: 5": "m.yaml:2: quotas.max_packet_size: 5 is too low",
 		"limits:\n  topic_alias_maximum: 0\nquotas:\n" +
 			"  topic_alias_maximum: 3": "m.yaml:4: quotas.topic_alias_maximum: 3 has no effect, because limits.topic_alias_maximum is 0",
 		"limits:\n  max_keep_alive: 1m\nquotas:\n  users:\n    a:\n" +
@@ -210,7 +210,7 @@ func TestInvalidQuotas(t *testing.T) {
 		"quotas:\n  users:\n    '':\n      max_inflight: 3": "m.yaml:3: section " +
 			"quotas: a user or role without a name",
 		"quotas:\n  roles:\n    a:\n      max_inflight: 3": "m.yaml:3: section " +
-			"quotas: there is no role \"a\", as there are no access rules",
+			"quotas: there is no role \"a\", because there is no ACL",
 		"quotas:\n  max_subscriptions: 100000\n  max_session_expiry: 720h\n  max_packet_size: 1MiB": "",
 	} {
 		write(t, file, text+"\n")

@@ -70,7 +70,7 @@ func WithData(text, dir string) string {
 	if dataLine.MatchString(text) {
 		return dataLine.ReplaceAllLiteralString(text, line)
 	}
-	return strings.TrimRight(text, "\n") + "\n\n# The data directory has the users, keys and messages.\n" + line + "\n"
+	return strings.TrimRight(text, "\n") + "\n\n# The data directory holds the users, keys and messages.\n" + line + "\n"
 }
 
 // WithACMECache returns the text of a configuration file with another folder for the certificates from ACME. The text
@@ -85,7 +85,7 @@ func WithACMECache(text, dir string) (string, error) {
 		section = valueOf(doc.Content[0], "acme")
 	}
 	if section == nil || section.Kind != yaml.MappingNode {
-		return "", errors.New("the file has no section acme")
+		return "", errors.New("the file has no acme section")
 	}
 	if valueOf(section, "cache") == nil {
 		section.Content = append(section.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: "cache"}, new(yaml.Node))

@@ -84,7 +84,7 @@ func boundKeys(keys []setting.Key) (all []setting.Key) {
 			k.Index = slices.Concat(quotas.Index, bound.Index)
 			k.Min = 0
 			k.Default = ""
-			k.Doc = "As `" + name + "` of section `limits`; the lower value applies. 0: no additional limit."
+			k.Doc = "Like `" + name + "` in section `limits`; the lower value applies. 0: no additional limit."
 			all = append(all, k)
 		}
 	}

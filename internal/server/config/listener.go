@@ -104,7 +104,7 @@ func (l *loader) mergeListeners() {
 			at = own.at
 			for _, key := range []string{"tls.authority", "tls.authority_key", "tls.names"} {
 				if place, ok := own.places[key]; ok {
-					l.fault(place, key+": all listeners share one authority", "move it to the general section tls")
+					l.fault(place, key+": all listeners share one CA", "move it to the top-level tls section")
 				}
 			}
 			if _, ok := own.places["tls.cert"]; ok { // its own certificate does not inherit the general key
@@ -116,7 +116,7 @@ func (l *loader) mergeListeners() {
 			n.TLS = new(general.with(own).TLS)
 			l.checkTLS(at, n)
 		} else if own != nil {
-			l.fault(at, fmt.Sprintf("listeners: %s has a section tls, but does not use TLS", fault.Quote(n.URL)),
+			l.fault(at, fmt.Sprintf("listeners: %s has a tls section but does not use TLS", fault.Quote(n.URL)),
 				"write tls:// instead of tcp://, or wss:// instead of ws://")
 		}
 	}
@@ -164,8 +164,8 @@ func (l *loader) checkTLS(o Fault, n *Listener) {
 	case certs == 0 && (len(l.cfg.ACME.Domains) > 0 || t.Authority): // an issuer provides the certificates
 	case certs == 0:
 		bad("has no certificate",
-			"give `cert` and `key` in a section `tls`, of the listener or for all, or with --tls-cert and --tls-key; "+
-				"or name `domains` in section `acme`; or let the broker issue one with --tls-authority")
+			"set `cert` and `key` in the listener's or the top-level `tls` section, or use --tls-cert and --tls-key; "+
+				"or set `domains` in the `acme` section; or let the broker issue one with --tls-authority")
 	case slices.Contains(t.Cert, "") || slices.Contains(t.Key, ""):
 		bad("has a certificate or a key without a name", "name the file")
 	case keys > 0 && keys != certs:
@@ -178,19 +178,19 @@ func (l *loader) checkTLS(o Fault, n *Listener) {
 	hasClientSettings := t.ClientCA != "" || len(t.CRL) > 0 || t.UsernameFrom != "" || t.ClientIDFrom != ""
 	switch {
 	case t.ClientCerts != "none" && t.ClientCA == "":
-		bad("asks clients for certificates, but trusts no authority", "name its file as `client_ca`")
+		bad("requests client certificates but trusts no CA", "set `client_ca` to the CA file")
 	case t.ClientCerts == "none" && hasClientSettings:
-		bad("has settings for client certificates, but does not ask for one", "write required or optional for `client_certs`")
+		bad("has client certificate settings but does not request a certificate", "write required or optional for `client_certs`")
 	case len(t.Roles) > 0 && t.UsernameFrom == "":
-		bad("gives roles to the users that certificates name, but takes no names from them", "write `username_from: cn`")
+		bad("assigns roles to certificate users but does not take user names from certificates", "write `username_from: cn`")
 	case t.ClientCerts == "optional" && t.ClientIDFrom != "":
-		bad("takes client identifiers from optional certificates: a client without one could use a device's identifier",
+		bad("takes client IDs from optional certificates: a client without one could use a device's ID",
 			"write `client_certs: required`, and another listener for clients without a certificate")
 	}
 	if t.MaxVersion < t.MinVersion {
 		bad("has a max_version below its min_version", "")
 	}
 	if t.RSAKeyExchange && t.MinVersion == "1.3" {
-		bad("allows RSA key exchange, which TLS 1.3 does not have", "write 1.2 for `min_version`")
+		bad("allows RSA key exchange, which TLS 1.3 does not support", "write 1.2 for `min_version`")
 	}
 }

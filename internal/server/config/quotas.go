@@ -82,7 +82,7 @@ func (l *loader) checkBounds(s *section) {
 		switch {
 		case own == 0:
 		case own < limit.Min:
-			l.fault(s.places[k.Name], k.Name+": "+k.Format(&s.cfg)+" is too little",
+			l.fault(s.places[k.Name], k.Name+": "+k.Format(&s.cfg)+" is too low",
 				"write "+limit.FormatNumber(limit.Min)+" or more, or 0 to use the value in section limits")
 		case own > all && (all > 0 || name == "topic_alias_maximum"):
 			l.fault(s.places[k.Name],
@@ -99,8 +99,8 @@ func (l *loader) checkUser(u userSection) {
 		l.fault(u.own.at, "section quotas: a user or role without a name",
 			"quotas for clients without a user name belong directly in section quotas")
 	case u.role && l.cfg.Authorization.Policy == "":
-		l.fault(u.own.at, "section quotas: there is no role "+fault.Quote(u.name)+", as there are no access rules",
-			"name their file as policy in section authorization")
+		l.fault(u.own.at, "section quotas: there is no role "+fault.Quote(u.name)+", because there is no ACL",
+			"set authorization.policy to an ACL file")
 	}
 	for _, k := range u.own.keys {
 		if strings.HasPrefix(k.Name, "quotas.listener_") {

@@ -47,9 +47,9 @@ func checkHostURL(v string, u *url.URL) (what, hint string) {
 	case err != nil:
 		return fmt.Sprintf("port %s of %s is out of range", u.Port(), fault.Quote(v)), "write a port from 0 to 65535; 0 selects a free one"
 	case u.User != nil || u.RawQuery != "" || u.Fragment != "":
-		return "a listener has no user, query or fragment, but " + fault.Quote(v) + " has", "write only scheme, host, port and path"
+		return "a listener cannot have a user, query or fragment, but " + fault.Quote(v) + " does", "write only scheme, host, port and path"
 	case (u.Scheme == "tcp" || u.Scheme == "tls") && u.Path != "":
-		return fmt.Sprintf("a %s listener has no path, but %s has", u.Scheme, fault.Quote(v)),
+		return fmt.Sprintf("a %s listener cannot have a path, but %s has one", u.Scheme, fault.Quote(v)),
 			fmt.Sprintf("write %s://%s", u.Scheme, u.Host)
 	}
 	return "", ""

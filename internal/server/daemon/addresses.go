@@ -63,13 +63,13 @@ func (n network) problem(former []string) accounts.AddressProblem {
 	if n.err != nil {
 		return accounts.AddressProblem{
 			Text: fmt.Sprintf("The broker cannot read the addresses of this machine (%v).", n.err),
-			Hint: "Under systemd, add AF_NETLINK to RestrictAddressFamilies. Otherwise write the address into tls.names.",
+			Hint: "Under systemd, add AF_NETLINK to RestrictAddressFamilies. Otherwise add the address to tls.names.",
 		}
 	}
 	if len(n.addresses) == 0 {
 		return accounts.AddressProblem{
 			Text: "This machine has no address that devices can reach.",
-			Hint: "Connect this machine to a network before you add devices. The broker needs no restart.",
+			Hint: "Connect this machine to a network before you add devices. You do not need to restart the broker.",
 		}
 	}
 	if len(former) == 0 || slices.Contains(n.addresses, former[0]) {
@@ -80,7 +80,7 @@ func (n network) problem(former []string) accounts.AddressProblem {
 		if !slices.Contains(former, address) {
 			return accounts.AddressProblem{
 				Text: fmt.Sprintf("The address of this machine has changed from %s to %s.", former[0], address),
-				Hint: fmt.Sprintf("Let your router always give it %s, or enter %s in each device and restart the broker.",
+				Hint: fmt.Sprintf("Configure your router to always assign it %s, or enter %s in each device and restart the broker.",
 					former[0], address),
 			}
 		}
@@ -112,7 +112,7 @@ func (d *daemon) addressProblem(n network) accounts.AddressProblem {
 // watchAddresses logs when a problem with the machine's addresses begins, and when it ends.
 func (d *daemon) watchAddresses(ctx context.Context) {
 	if _, err := os.Hostname(); err != nil {
-		d.Log.Warn("the name of this machine is unknown", "err", err, "hint", "if devices use the name, write it into tls.names")
+		d.Log.Warn("the name of this machine is unknown", "err", err, "hint", "if devices use the name, add it to tls.names")
 	}
 	var logged accounts.AddressProblem
 	for {

@@ -53,7 +53,7 @@ func authOptions(c config.Config) (auth.Options, error) {
 		case slices.Contains(own, auth.Certificate) && !named:
 			faults = append(faults,
 				fault.New("listener "+l.URL+": method certificate needs a user name from the certificate",
-					"write username_from in its section tls"))
+					"set username_from in its tls section"))
 		case len(own)+len(c.Authentication.Methods) == 0 && named && c.StoredUsers:
 			own = []string{auth.Certificate, auth.Identity}
 		case len(own)+len(o.Methods) == 0 && named: // the name of a client without a certificate would be unchecked
@@ -70,7 +70,7 @@ func authOptions(c config.Config) (auth.Options, error) {
 	if slices.Contains(o.Methods, auth.Certificate) && !certified {
 		faults = append(faults,
 			fault.New("authentication.methods: no listener takes user names from certificates",
-				"write username_from in section tls, or remove the method certificate"))
+				"set username_from in the tls section, or remove the certificate method"))
 	}
 	return o, errors.Join(append(faults, checkMethods(c)...)...)
 }
@@ -85,7 +85,7 @@ func checkMethods(c config.Config) (faults []error) {
 		methods []string
 		hint    string
 	}{
-		{a.PasswordFile != "", "authentication.password_file", []string{auth.PasswordFile, auth.SCRAM}, "`myelin passwd` makes the file"},
+		{a.PasswordFile != "", "authentication.password_file", []string{auth.PasswordFile, auth.SCRAM}, "`myelin passwd` creates the file"},
 		{len(a.JWT.Keys) > 0 || a.JWT.URL != "", "jwt.keys", []string{auth.JWT}, "or url of section jwt"},
 		{a.Service.URL != "", "auth_http.url", []string{auth.Service}, "docs/tasks/authentication.md describes the requests"},
 	} {
@@ -97,17 +97,17 @@ func checkMethods(c config.Config) (faults []error) {
 		}
 	}
 	if s := c.AuthService(); s.URL == "" && len(s.TopicURL)+len(s.Body)+len(s.TopicBody)+len(s.Header) > 0 {
-		faults = append(faults, fault.New("section auth_http needs url", "the service decides only about clients that it has admitted"))
+		faults = append(faults, fault.New("section auth_http needs url", "the service only authorizes clients that it has authenticated"))
 	}
 	if a.Service.TopicURL != "" && c.Authorization.Subscribe == "filter" {
 		faults = append(faults,
-			fault.New("auth_http.topic_url is not possible with `subscribe: filter`, because the service is not asked about deliveries",
+			fault.New("auth_http.topic_url cannot be used with `subscribe: filter`, because the service is not asked about deliveries",
 				"remove subscribe from section authorization"))
 	}
 	if a.JWT.URL != "" && len(a.JWT.Audience) == 0 {
 		faults = append(faults,
 			fault.New("jwt.url needs jwt.audience, because the provider also issues tokens for other services",
-				"write the value of the claim aud in tokens for this broker"))
+				"set it to the aud claim of the tokens issued for this broker"))
 	}
 	return faults
 }

@@ -37,7 +37,7 @@ func unknownRoles(p *acl.Policy, c config.Config) (faults fault.Faults) {
 			faults = append(faults, fault.Fault{
 				Where: "quotas.roles." + q.Roles[0],
 				What:  "there is no such role in " + c.Authorization.Policy,
-				Hint:  "write it in the list `roles` there, and give it to users",
+				Hint:  "add it to the `roles` list there and assign it to users",
 			})
 		}
 	}

@@ -41,7 +41,7 @@ func openIssuer(c config.Config, log *slog.Logger) (certs.Issuer, error) {
 	case !c.TLS.Authority:
 		return nil, nil
 	case c.Durability == "memory":
-		return nil, fault.New("tls.authority needs a data directory for its keys", "choose another `durability` than memory")
+		return nil, fault.New("tls.authority needs a data directory for its keys", "choose a `durability` other than memory")
 	}
 	return newAuthority(c, log), nil
 }
@@ -70,7 +70,7 @@ func openCerts(cfg config.Config, issuer certs.Issuer, log *slog.Logger) (all []
 		faults = append(faults, fault.Fault{
 			Where: "http.key",
 			What:  "the key has no certificate",
-			Hint:  "name it with `cert` in section http",
+			Hint:  "set `cert` in the http section",
 		})
 	case cfg.HTTP.Authority && cfg.TLS.Authority:
 		o.Certificates = nil
@@ -82,8 +82,8 @@ func openCerts(cfg config.Config, issuer certs.Issuer, log *slog.Logger) (all []
 	case cfg.HTTP.Authority:
 		faults = append(faults, fault.Fault{
 			Where: "http.authority",
-			What:  "there is no authority",
-			Hint:  "give the page `cert` and `key` in section http; a broker has an authority with `authority: true` in section tls",
+			What:  "there is no built-in CA",
+			Hint:  "set `cert` and `key` in the http section, or enable a broker's built-in CA with `authority: true` in the tls section",
 		})
 	}
 	return all, web, faults.Err()

@@ -38,7 +38,7 @@ func Check(cfg config.Config, parts []part.Part, env []string, warnings io.Write
 	add(checkLog(cfg.Log.File))
 	add(checkOptions(cfg))
 	if cfg.UsesMethod(auth.Identity) && !slices.ContainsFunc(parts, func(p part.Part) bool { return p.Settings.Authenticates }) {
-		add(fault.New("authentication: this program was built without stored users", "remove the method "+auth.Identity))
+		add(fault.New("authentication: Myelin was built without stored users", "remove the method "+auth.Identity))
 	}
 	for _, p := range parts {
 		if p.Check != nil {

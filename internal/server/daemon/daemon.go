@@ -282,7 +282,7 @@ func ListenHint(err error, flag string) error {
 	var noGroup user.UnknownGroupError
 	switch {
 	case errors.As(err, &noUser), errors.As(err, &noGroup):
-		hint = "write a user or group of this machine as socket.owner: `user`, `user:group` or `:group`, or their numbers"
+		hint = "set socket.owner to a local user or group: `user`, `user:group` or `:group`, or their numbers"
 	case neterror.Is(err, syscall.EADDRINUSE):
 		hint = "another program listens there; stop it, or choose another address with " + flag
 	case errors.Is(err, syscall.EACCES), errors.Is(err, syscall.EPERM):
@@ -290,9 +290,9 @@ func ListenHint(err error, flag string) error {
 	case neterror.Is(err, syscall.EADDRNOTAVAIL):
 		hint = "this machine has no such address; `tcp://:1883` listens on all its addresses"
 	case errors.Is(err, syscall.ENOENT):
-		hint = "make the socket's directory first"
+		hint = "create the socket's directory first"
 	case errors.As(err, &dns):
-		hint = "check the host's name, or give its address"
+		hint = "check the host name, or use an IP address"
 	}
 	if hint == "" {
 		return err

@@ -17,7 +17,7 @@ import (
 )
 
 // otherData is the hint for an unusable data directory.
-const otherData = "name another directory with --data, or keep nothing with --durability memory"
+const otherData = "choose another directory with --data, or store nothing with --durability memory"
 
 // promises describes what an acknowledgement means for each durability. It applies to retained messages, and to the
 // subscriptions and QoS 1 and 2 messages of durable sessions.
@@ -92,13 +92,13 @@ func DataHint(err error, dir string) error {
 	case errors.Is(err, disk.ErrInCluster):
 		hint = "start the node with its --cluster-listen and --join, and inspect it with `myelin ctl`"
 	case errors.Is(err, disk.ErrRestoring):
-		hint = "delete what is in " + dir + ", and restore or import again"
+		hint = "delete the contents of " + dir + ", and restore or import again"
 	case errors.Is(err, errNoDirectory), errors.Is(err, syscall.ENOTDIR):
 		hint = otherData
 	case errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.EROFS):
 		hint = readable.WriteHint(dir, err) + "; or " + otherData
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
-		hint = "make room on its disk, or " + otherData
+		hint = "free up disk space, or " + otherData
 	case errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE):
 		hint = "allow more open files: `ulimit -n`, or LimitNOFILE in the systemd unit"
 	}

@@ -80,7 +80,7 @@ func (l *logFile) warnOnce(err error) {
 		return
 	}
 	if l.warned.CompareAndSwap(false, true) {
-		fmt.Fprintf(l.stderr, "myelin: warning: lines of the log are lost: %v\n"+
+		fmt.Fprintf(l.stderr, "myelin: warning: log lines are being lost: %v\n"+
 			"myelin: hint: check the disk of that file, or remove `log.file`\n", err)
 	}
 }
@@ -108,6 +108,6 @@ func checkLog(name string) error {
 }
 
 func logFault(name string, err error) error {
-	hint := cmp.Or(readable.WriteHint(filepath.Dir(name), err), "let this user write to its folder")
+	hint := cmp.Or(readable.WriteHint(filepath.Dir(name), err), "give this user write access to its directory")
 	return fault.WithHint(fmt.Errorf("open the log: %w", err), hint+"; or remove `log.file`: the log then goes to standard error")
 }

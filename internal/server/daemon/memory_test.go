@@ -56,7 +56,7 @@ func TestRetainedLimitsThatDoNotFitAreNamed(t *testing.T) {
 		small:                                   "",
 		"retain: {max_bytes: 1GiB}":             "",
 		small + "retain: {max_bytes: 13MiB}":    "",
-		small + "retain: {max_bytes: 1GiB}":     "retain.max_bytes is 1GiB, but the memory limit has room for about 13MiB",
+		small + "retain: {max_bytes: 1GiB}":     "retain.max_bytes is 1GiB, but the memory limit allows only about 13MiB",
 		small + "retain: {max_messages: 60000}": "retain.max_messages is 60000",
 	} {
 		got := Warnings(loadText(t, text), nil)

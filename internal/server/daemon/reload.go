@@ -163,7 +163,7 @@ func (d *daemon) checkChange(next config.Config) error {
 		known := slices.ContainsFunc(now.Listeners, func(x config.Listener) bool { return x.URL == l.URL })
 		switch {
 		case (known || l.Systemd != "") && !slices.ContainsFunc(now.Listeners, has):
-			return fault.New("listener "+l.URL+": systemd passes its sockets only at the start", restart)
+			return fault.New("listener "+l.URL+": systemd passes sockets only at startup", restart)
 		case issued(l) && d.issuer == nil && next.TLS.Authority:
 			return fault.New("listener "+l.URL+": tls.authority was off before", restart)
 		case issued(l) && d.issuer == nil:

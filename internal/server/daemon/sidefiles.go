@@ -26,7 +26,7 @@ func (d *daemon) verifySideFiles() (stop func(), err error) {
 	if d.Started.Durability == "memory" {
 		return func() {}, nil
 	}
-	const fromBackup = "stop the broker and copy the file from a backup, or go on without it"
+	const fromBackup = "stop the broker and restore the file from a backup, or continue without it"
 	d.verifyFile(intact.Verify, tokensName, "API tokens may be lost, or valid again",
 		"check `myelin ctl token list`; remove the tokens that you have revoked, and add those that are missing")
 	var databases []part.File
@@ -69,7 +69,7 @@ func (d *daemon) verifyFile(verify func(string) error, name, effect, hint string
 	if errors.Is(err, intact.ErrNoNote) {
 		d.warnNoNote.Do(func() {
 			d.Log.Warn("the next start cannot tell whether a file was lost or damaged", "file", name, "err", err,
-				"hint", "let this user write to all files of the data directory, and check that its disk has room")
+				"hint", "give this user write access to all files in the data directory, and check the free disk space")
 		})
 	} else if err != nil {
 		d.Log.Warn("a file is not as the broker has left it; "+effect, "file", name, "err", err, "hint", hint)

@@ -14,7 +14,7 @@ import (
 )
 
 // hintProc is the hint for a file of /proc that cannot be read.
-const hintProc = "let the program read /proc: mount it, and remove ProcSubset from the systemd unit"
+const hintProc = "let Myelin read /proc: mount it, and remove ProcSubset from the systemd unit"
 
 // WarnOfSystem logs a warning if the memory limit or the time zone cannot be determined. It is for programs without a
 // broker.
@@ -59,7 +59,7 @@ func warnOfUnknownGroup(log *slog.Logger, env []string, root fs.FS) (limited boo
 	limit, err := budget.OfGroup(root)
 	if err != nil {
 		log.Warn("the memory limit of the container or service is unknown, so the program may exceed it and be killed", "err", err,
-			"hint", "set GOMEMLIMIT or the broker's limits.memory, or let the program read /proc and /sys/fs/cgroup")
+			"hint", "set GOMEMLIMIT or the broker's limits.memory, or let Myelin read /proc and /sys/fs/cgroup")
 	}
 	return limit > 0
 }
@@ -87,6 +87,6 @@ func warnOfUnknownZone(log *slog.Logger, env []string) {
 func warnOfUnknownSpace(log *slog.Logger, in vfs.FS, dir string) {
 	if _, err := in.GetDiskUsage(dir); err != nil {
 		log.Warn("the free space of the disk is unknown, so disk.min_free has no effect, and queues and the history may fill the disk",
-			"data", dir, "err", err, "hint", "allow the system call statfs, or name a directory on another file system with --data")
+			"data", dir, "err", err, "hint", "allow the system call statfs, or choose a directory on another file system with --data")
 	}
 }

@@ -43,8 +43,8 @@ func openListeners(c config.Config) (all fault.Faults) {
 		requiresCertificate := l.TLS != nil && l.TLS.ClientCerts == "required"
 		if !l.Local() && !c.StoredUsers && len(l.Settings(c).Authentication.Methods) == 0 && !requiresCertificate {
 			all = append(all, at.With("listener "+l.URL+" accepts clients from other machines without authentication",
-				"begin with `myelin serve --init`, or `sudo myelin init --service` for the service; "+
-					"or write `methods` in section authentication, with anonymous if this is meant"))
+				"start with `myelin serve --init`, or `sudo myelin init --service` for the service; "+
+					"or set `methods` in the authentication section, to anonymous if this is intended"))
 		}
 	}
 	return all
@@ -57,9 +57,9 @@ func serviceWithoutTopics(c config.Config) fault.Faults {
 	}
 	return fault.Faults{{
 		Where: c.Source.File,
-		What:  "the service of auth_http decides only logins, so its clients may use no topic unless its answer has rules for them",
-		Hint: "name a file in authorization.policy with a rule such as `rules: [{allow: both, topics: [\"devices/%u/#\"]}]`, " +
-			"which also applies to stored users; `rules: []` ends this warning",
+		What:  "the auth_http service only authenticates, so its clients cannot use any topic unless its response includes rules",
+		Hint: "set authorization.policy to a file with a rule such as `rules: [{allow: both, topics: [\"devices/%u/#\"]}]`, " +
+			"which also applies to stored users; `rules: []` silences this warning",
 	}}
 }
 
@@ -84,7 +84,7 @@ func oversizedRetain(c config.Config, memory budget.Memory) (all fault.Faults) {
 	warn := func(key, value, fits string) {
 		all = append(all, fault.Fault{
 			Where: c.Source.File,
-			What:  key + " is " + value + ", but the memory limit has room for about " + fits,
+			What:  key + " is " + value + ", but the memory limit allows only about " + fits,
 			Hint:  "remove " + key + ", so that it follows limits.memory, or raise that limit",
 		})
 	}

@@ -146,7 +146,7 @@ func (e httpEndpoints) open(ctx context.Context, s *api.Server) error {
 		scheme = "https"
 	} else if a, ok := ln.Addr().(*net.TCPAddr); ok && !a.IP.IsLoopback() {
 		e.log.Warn("HTTP tokens are sent unencrypted: the HTTP server has no certificate, and other machines can reach it",
-			"hint", "give `cert` and `key` in section http")
+			"hint", "set `cert` and `key` in the http section")
 	}
 	e.log.Info("serving HTTP", "url", scheme+"://"+ln.Addr().String())
 	s.SetAddress(func(remote bool) string { return e.pageURL(scheme, ln.Addr(), remote) })
@@ -256,7 +256,7 @@ func (e httpEndpoints) listen() (ln net.Listener, err error) {
 	switch {
 	case auto && neterror.Is(err, syscall.EADDRINUSE):
 		e.log.Info("no HTTP server: another program listens on its usual port", "address", at,
-			"hint", "choose one with `listen` in section http, or write off")
+			"hint", "choose one with `listen` in the http section, or set it to off")
 		return nil, nil
 	case auto && err != nil:
 		e.log.Warn("no HTTP server", "address", at, "err", err)

@@ -54,8 +54,8 @@ func welcomeText(c config.Config, addresses []string, own *x509.Certificate, all
 		}
 	}
 	if own != nil {
-		sum := fingerprint(own)
-		fmt.Fprintf(&b, "\nBrowsers do not know its certificate, and warn. Accept it if it has this SHA-256 fingerprint:\n\n  %s\n", sum)
+		b.WriteString("\nYour browser will warn that the certificate is untrusted. Accept it if its SHA-256 fingerprint matches:\n\n")
+		fmt.Fprintf(&b, "  %s\n", fingerprint(own))
 	}
 	return b.String()
 }
@@ -67,5 +67,5 @@ func fingerprint(c *x509.Certificate) string {
 
 // LinkText returns the text that offers a login link.
 func LinkText(link string) string {
-	return "\nOpen this page in a browser. The link logs you in, once and within 10 minutes:\n\n  " + link + "\n\n"
+	return "\nOpen the web UI in a browser. This single-use login link expires in 10 minutes:\n\n  " + link + "\n\n"
 }

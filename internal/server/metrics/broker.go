@@ -19,32 +19,32 @@ func (s *Scrape) broker(f *broker.Stats, inflight int, o Options) {
 }
 
 func (s *Scrape) connections(f *broker.Stats) {
-	connected := s.Metric("connections", "Connected clients, including the probes of the broker itself.", "listener")
+	connected := s.Metric("connections", "Connected clients, including the broker's own probes.", "listener")
 	for _, l := range f.Listeners {
 		connected.Add(float64(l.Connected), l.URL)
 	}
 	s.Value("connections_max", float64(f.MostClients),
-		"Number of clients that fit: limits.max_connections, or fewer if there are too few file descriptors.")
+		"Maximum number of clients: limits.max_connections, or fewer if there are too few file descriptors.")
 	s.Value("connections_pending", float64(f.Connecting), "Connections without a successful CONNACK yet.")
 	s.Value("sockets", float64(f.Sockets), "Network connections in any state, from accept to close.")
 	s.Value("connects_total", float64(f.Connects), "Clients that got a successful CONNACK.")
 	refused := s.Metric("connections_refused_total",
-		"Connections that ended without a successful CONNACK, by its reason code, or by the reason why there was none.", "reason")
+		"Connections that ended without a successful CONNACK, by its reason code, or by the reason no CONNACK was sent.", "reason")
 	for reason, n := range f.RefusedFor {
 		refused.Add(float64(n), reason)
 	}
 	s.Value("connections_crowded_total", float64(f.Crowded),
 		"Silent connections that were closed early, and TLS handshakes that failed, because there were too many.")
 	s.Value("session_takeovers_total", float64(f.Takeovers),
-		"Connections that were replaced by another one with the same client identifier.")
+		"Connections replaced by another connection with the same client ID.")
 }
 
 func (s *Scrape) messages(f *broker.Stats, inflight int) {
 	in := s.Metric("messages_received_total",
-		"PUBLISH packets from clients; listener=\"broker\" counts wills and messages of the API.", "listener", "qos")
+		"PUBLISH packets from clients; listener=\"broker\" counts wills and messages published through the API.", "listener", "qos")
 	out := s.Metric("messages_sent_total", "PUBLISH packets to clients.", "listener", "qos")
-	bytesIn := s.Metric("payload_received_bytes_total", "Bytes of the payloads of received messages.", "listener", "qos")
-	bytesOut := s.Metric("payload_sent_bytes_total", "Bytes of the payloads of sent messages.", "listener", "qos")
+	bytesIn := s.Metric("payload_received_bytes_total", "Payload bytes received.", "listener", "qos")
+	bytesOut := s.Metric("payload_sent_bytes_total", "Payload bytes sent.", "listener", "qos")
 	traffic := func(t broker.Traffic, listener string) {
 		for q, qos := range []string{"0", "1", "2"} {
 			in.Add(float64(t.In[q]), listener, qos)
@@ -59,7 +59,7 @@ func (s *Scrape) messages(f *broker.Stats, inflight int) {
 	traffic(f.Own, "broker")
 
 	dropped := s.Metric("messages_dropped_total",
-		"Messages that were not delivered to a subscriber, by reason. The log has the first one of each client.", "reason")
+		"Messages that were not delivered to a subscriber, by reason. The first for each client is logged.", "reason")
 	for _, why := range broker.DropReasons() {
 		dropped.Add(float64(f.Dropped[why.String()]), why.String())
 	}
@@ -68,9 +68,9 @@ func (s *Scrape) messages(f *broker.Stats, inflight int) {
 			"path=\"queued\" after waiting for the store or the client.", "path")
 	delivery.AddHistogram(snapshot(f.Direct), "direct")
 	delivery.AddHistogram(snapshot(f.Later), "queued")
-	s.Value("inflight_messages", float64(inflight), "QoS 1 and 2 messages that are sent and not acknowledged.")
-	s.Value("queued_messages", float64(f.Queued), "Messages in the queues of sessions.")
-	s.Value("queued_bytes", float64(f.QueuedBytes), "Bytes of their topics and payloads.")
+	s.Value("inflight_messages", float64(inflight), "QoS 1 and 2 messages sent but not yet acknowledged.")
+	s.Value("queued_messages", float64(f.Queued), "Messages in session queues.")
+	s.Value("queued_bytes", float64(f.QueuedBytes), "Total size of these messages' topics and payloads, in bytes.")
 
 	packetsIn := s.Metric("packets_received_total", "Control packets from clients.", "type")
 	packetsOut := s.Metric("packets_sent_total", "Control packets to clients.", "type")
@@ -79,7 +79,7 @@ func (s *Scrape) messages(f *broker.Stats, inflight int) {
 		packetsOut.Add(float64(f.TypesOut[t]), t.String())
 	}
 	s.Value("packets_invalid_total", float64(f.BadPackets),
-		"Malformed packets and protocol errors of connected clients. Each ended its connection.")
+		"Malformed packets and protocol errors from connected clients. Each one closed the connection.")
 	s.Value("network_received_bytes_total", float64(f.BytesIn), "Bytes read from connections.")
 	s.Value("network_sent_bytes_total", float64(f.BytesOut), "Bytes written to connections.")
 }
@@ -91,11 +91,11 @@ func (s *Scrape) state(f *broker.Stats) {
 	s.Value("subscriptions", float64(f.Subscriptions), "Subscriptions, including shared ones.")
 	s.Value("shared_subscriptions", float64(f.Shared), "Members of shared subscriptions.")
 	s.Value("retained_messages", float64(f.Retained), "Retained messages.")
-	s.Value("retained_bytes", float64(f.RetainedBytes), "Bytes of their topics and payloads.")
+	s.Value("retained_bytes", float64(f.RetainedBytes), "Total size of these messages' topics and payloads, in bytes.")
 
 	load := s.Metric("load_state",
 		"1 for the current load state. crowded: new clients wait; busy: new clients are refused; "+
-			"shedding: QoS 0 messages are dropped, too. The log has the reason.", "state")
+			"shedding: QoS 0 messages are dropped, too. The reason is logged.", "state")
 	for _, state := range []string{"ok", "crowded", "busy", "shedding"} {
 		load.Add(Truth(f.Load.String() == state), state)
 	}
@@ -103,7 +103,7 @@ func (s *Scrape) state(f *broker.Stats) {
 	s.Value("quota_slowed_total", float64(f.Slowed), "Pauses in reading from a client that exceeded its quota.")
 	s.Value("quota_disconnected_total", float64(f.OverQuota), "Clients that were disconnected because they exceeded their quota.")
 	s.Value("sessions_flapping_total", float64(f.Flapping),
-		"Delayed connections of clients that reconnect too often, or that share a client identifier.")
+		"Delayed connections of clients that reconnect too often, or that share a client ID.")
 
 	store := s.Metric("store_state",
 		"1 for the current state of the store. full: messages that must be stored are refused; "+
@@ -111,12 +111,12 @@ func (s *Scrape) state(f *broker.Stats) {
 	for _, state := range []string{"ok", "full", "failed"} {
 		store.Add(Truth(f.Store == state), state)
 	}
-	commits := s.Histogram("store_commit_duration_seconds", Latency, "Time to write a group of messages and have the disk confirm it.")
+	commits := s.Histogram("store_commit_duration_seconds", Latency, "Time to write a batch of messages and sync it to disk.")
 	commits.AddHistogram(snapshot(f.Commits))
 	committed := s.Histogram("store_commit_messages", Octaves{0, 12},
-		"Queued messages in such a group. It can also contain retained messages and changes of sessions.")
+		"Queued messages per batch. A batch can also contain retained messages and session changes.")
 	committed.AddHistogram(snapshot(f.Committed))
-	free := s.Metric("disk_free_bytes", "Free space on the disk of the data directory. Absent without one.")
+	free := s.Metric("disk_free_bytes", "Free space on the disk of the data directory. Absent without a data directory.")
 	if f.DiskFree >= 0 {
 		free.Add(float64(f.DiskFree))
 	}
@@ -135,7 +135,7 @@ func (s *Scrape) access(f *broker.Stats, o Options) {
 	decisions := s.Metric("authorization_decisions_total",
 		"ACL decisions: allowed, denied by a rule or a service, denied because no_rule matched, "+
 			"or failed because a service did not decide. "+
-			"Repeated messages of a client to one topic need one decision.", "action", "result")
+			"Repeated messages from a client to the same topic count as one decision.", "action", "result")
 	if o.Rules != nil {
 		for _, c := range o.Rules() {
 			decisions.Add(float64(c.N), c.Action, c.Result)
@@ -151,7 +151,7 @@ func (s *Scrape) certificates(f *broker.Stats) {
 	s.Value("tls_handshakes_total", float64(f.Handshakes), "Successful TLS handshakes. Failed ones count as refused connections.")
 	s.Certificate("", time.Time{}, false) // declares the metrics
 	revocation := s.Metric("tls_revocation_list_expiry_timestamp_seconds",
-		"When the first revocation list of a listener expires, in Unix time. Then clients certified by its CA are refused, "+
+		"Earliest expiry of a listener's revocation lists, in Unix time. After that, clients of that CA are refused, "+
 			"unless crl_mode is lenient.", "listener")
 	for _, l := range f.Listeners {
 		s.Certificate(l.URL, l.CertificateEnd, l.CertificateFault)
@@ -163,7 +163,7 @@ func (s *Scrape) certificates(f *broker.Stats) {
 func (s *Scrape) Certificate(listener string, end time.Time, fault bool) {
 	if s.certificateEnd == nil {
 		s.certificateEnd = s.Metric("tls_certificate_expiry_timestamp_seconds",
-			"When the first certificate of a listener expires, in Unix time. The listener cluster is that for the other nodes.", "listener")
+			"Earliest expiry of a listener's certificates, in Unix time. The listener named cluster serves the other nodes.", "listener")
 		s.certificateFault = s.Metric("tls_certificate_fault",
 			"1: the certificate files have an error, and the listener uses their previous content.", "listener")
 	}
@@ -176,7 +176,7 @@ func (s *Scrape) Certificate(listener string, end time.Time, fault bool) {
 func (s *Scrape) reloads(get func() Reloads) {
 	successful := s.Metric("config_last_reload_successful",
 		"0: the last reload found an error in the configuration, or in a file that it names, and changed nothing.")
-	since := s.Metric("config_last_reload_success_timestamp_seconds", "When the configuration in effect was read, in Unix time.")
+	since := s.Metric("config_last_reload_success_timestamp_seconds", "When the current configuration was loaded, in Unix time.")
 	failed := s.Metric("config_reload_failures_total", "Failed reloads.")
 	if get != nil {
 		r := get()

@@ -85,10 +85,10 @@ func (o Options) collect(s *Scrape) {
 	for _, part := range o.Parts {
 		part(s)
 	}
-	lost := s.Metric("log_lines_lost_total", "Log lines that were not written, because their reader was slow or gone, or the disk full.")
+	lost := s.Metric("log_lines_lost_total", "Log lines lost because the reader was slow or gone, or the disk was full.")
 	if o.LostLines != nil {
 		lost.Add(float64(o.LostLines()))
 	}
-	build := s.Metric("build_info", "1, with the version as labels.", "version", "goversion")
+	build := s.Metric("build_info", "Always 1, with the version in labels.", "version", "goversion")
 	build.Add(1, o.Version, runtime.Version())
 }

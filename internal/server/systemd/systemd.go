@@ -99,7 +99,7 @@ func Sockets(env func(string) string, pid int) ([]Socket, error) {
 			for _, s := range all {
 				_ = s.Close()
 			}
-			return nil, fmt.Errorf("take socket %q of systemd: %w", s.Name, err)
+			return nil, fmt.Errorf("take socket %q from systemd: %w", s.Name, err)
 		}
 		all = append(all, s)
 	}
