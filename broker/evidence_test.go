@@ -32,7 +32,7 @@ func TestClientThatNeverAcknowledgesIsStalled(t *testing.T) {
 		x.burst("jobs", 0, 2)
 		first := expect[*packet.Publish](p)
 		expect[*packet.Publish](p)
-		const stalled = "relay: it has not acknowledged any message on this connection"
+		const stalled = "relay: the client has not acknowledged any message on this connection"
 		stalledAfter(40 * time.Second)
 		stalledAfter(6*time.Second, stalled)
 		p.send(&packet.Ack{Kind: packet.PUBACK, ID: first.ID})

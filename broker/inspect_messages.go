@@ -14,7 +14,7 @@ import (
 //	Topic   string
 //	QoS     packet.QoS
 //	Since   time.Time     // when it was published
-//	Expiry  time.Duration // the rest of its expiry interval; 0: it does not expire
+//	Expiry  time.Duration // remaining expiry interval; 0 if it does not expire
 //	Size    int           // of the payload
 //	Message func() *packet.Message
 type RetainedInfo = snapshot.RetainedInfo
@@ -24,7 +24,7 @@ type RetainedInfo = snapshot.RetainedInfo
 //
 //	Topic   string        // the topic name up to this level
 //	Topics  int           // number of retained messages at or below this topic
-//	Message *RetainedInfo // the message of this topic itself; nil: there is none
+//	Message *RetainedInfo // the message on this topic itself, or nil
 type RetainedLevel = snapshot.RetainedLevel
 
 // SessionQueue counts the messages of a session that are queued or in flight to its client.
@@ -38,7 +38,7 @@ type SessionQueue = snapshot.SessionQueue
 // QueueReport summarizes the queues of all sessions.
 //
 //	Holders  int // sessions with messages
-//	Messages int // a message counts once for each session
+//	Messages int // a message counts once per session
 //	Bytes    int64
 //	Top      []SessionQueue // the sessions with the longest queues
 type QueueReport = snapshot.QueueReport

@@ -31,7 +31,7 @@ import (
 //	PacketID                      uint16
 //	Checksum                      uint32 // of the payload; 0 if it is unknown
 //	Sampled                       bool   // later messages on this topic in the same second were not recorded
-//	Filtered                      bool   // at the time, the access rules could deny individual messages; set for all kinds
+//	Filtered                      bool   // at the time, the ACL could deny individual messages; set for all kinds
 type Activity = recent.Activity
 
 // ActivityKind is the type of an Activity.
@@ -64,8 +64,8 @@ const (
 //	// The report covers every client that has connected since ClientsSince, and every topic that has had a message
 //	// since TopicsSince.
 //	ClientsSince, TopicsSince time.Time
-//	RulesChanged              time.Time // the last change of the access rules, or the start
-//	// QueuesQoS0 means that messages with QoS 0 wait for absent clients.
+//	RulesChanged              time.Time // the last ACL change, or startup
+//	// QueuesQoS0 means that QoS 0 messages are queued for offline clients.
 //	QueuesQoS0 bool
 //	// Unacknowledged lists the QoS 1 messages that a subscriber had not acknowledged when its connection ended, the
 //	// latest first. At and ClientID describe the end of the connection; Topic and Checksum describe the message.
@@ -111,7 +111,7 @@ type LostMessage = recent.LostMessage
 //	ClientID string
 //	Filter   string // at most 256 bytes
 //	Code     packet.Reason
-//	Rule     string // the access rule that forbids it; empty for other reasons
+//	Rule     string // the ACL rule that denies it; empty for other reasons
 //	At       time.Time
 type RefusedSubscription = recent.RefusedSubscription
 

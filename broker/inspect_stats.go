@@ -7,11 +7,11 @@ import (
 
 // Stats is a snapshot of the broker's statistics.
 //
-//	Connected, ConnectedMax int64  // clients now, and the most at any time
+//	Connected, ConnectedMax int64  // current and peak number of clients
 //	Connects, Refused       uint64 // successful CONNACKs, and connections without one
 //	Takeovers               uint64
-//	// Connecting is the number of connections that have not got their CONNACK yet. Crowded counts the connections that
-//	// were closed early, or failed in their TLS handshake, because too many clients were connecting.
+//	// Connecting is the number of connections that have not yet received a CONNACK. Crowded counts the connections that
+//	// were closed early, or failed their TLS handshake, because too many clients were connecting.
 //	Connecting            int64
 //	Crowded               uint64
 //	Sessions              int    // with or without a connection
@@ -26,21 +26,21 @@ import (
 //	PayloadIn, PayloadOut uint64 // bytes
 //	BytesIn, BytesOut     uint64 // bytes on the network
 //	BadPackets            uint64 // malformed packets and protocol errors
-//	// Listeners are the figures of each listener.
+//	// Listeners holds the statistics of each listener.
 //	Listeners []ListenerStats
 //	// Own counts the messages of the broker itself, such as wills, and of the program that embeds it.
 //	Own Traffic
 //	// Direct and Later are the times from the arrival of a message until it was written to a subscriber, in seconds.
-//	// Direct covers messages that were passed on immediately. Later covers messages that waited for the store or for a
+//	// Direct covers messages that were forwarded immediately. Later covers messages that waited for the store or for a
 //	// connected subscriber.
 //	Direct, Later Histogram
-//	// Commits are the times that the store needed to write a group of messages to the disk, in seconds, and Committed
-//	// the numbers of messages in these groups. Both are empty without a data directory.
+//	// Commits are the times taken to write each group of messages to disk, in seconds, and Committed the numbers of
+//	// messages in those groups. Both are empty without a data directory.
 //	Commits, Committed Histogram
-//	// MostClients is how many clients may be connected: Options.MaxConnections, or fewer if there are not enough file
-//	// descriptors.
+//	// MostClients is the maximum number of connected clients: Options.MaxConnections, or fewer if there are not enough
+//	// file descriptors.
 //	MostClients int64
-//	// Sockets are the connections in any state, and Handshakes the successful TLS handshakes.
+//	// Sockets counts connections in any state, and Handshakes counts successful TLS handshakes.
 //	Sockets    int64
 //	Handshakes uint64
 //	// RefusedFor counts refused connections by reason, including reasons with a count of 0. Dropped counts lost
@@ -53,7 +53,7 @@ import (
 //	// Slowed is how often the broker stopped reading from a client that was over its quota, and OverQuota how many
 //	// clients were disconnected for that. Messages that were refused or dropped for it are in Dropped.
 //	Slowed, OverQuota uint64
-//	// Flapping is how often a client had to wait because it reconnects too often; see Options.MaxReconnects.
+//	// Flapping is how often a client was delayed for reconnecting too frequently; see Options.MaxReconnects.
 //	Flapping uint64
 //	// Load is the load level, and LoadReason explains it unless it is Normal. Memory is the memory in use, in bytes;
 //	// see Options.MaxMemory.
@@ -64,30 +64,30 @@ import (
 //	// written to, so messages that have to be stored are refused. "failed" means that no such message will be
 //	// acknowledged until a restart.
 //	Store string
-//	// CertificateEnd is when the first certificate of a listener expires. It is zero if there is none, or if the time
-//	// is not known.
+//	// CertificateEnd is the earliest expiry time of any listener certificate. It is zero if there is no certificate or
+//	// the time is unknown.
 //	CertificateEnd time.Time
 //	// LoopLag is the latest measurement of how long the slowest event loop takes to pick up new work. Each message
 //	// waits that long. It is 0 if the broker is not serving connections.
 //	LoopLag time.Duration
-//	// CertificateFaults is the number of listeners that use old certificates because their files have an error now.
+//	// CertificateFaults counts the listeners still using old certificates because the current files have an error.
 //	CertificateFaults int
-//	// DiskFree is the free space on the disk of the data directory, in bytes. It is -1 if that is not known, or if
-//	// everything is in memory.
+//	// DiskFree is the free space on the data directory's disk, in bytes. It is -1 if unknown or if everything is in
+//	// memory.
 //	DiskFree int64
 type Stats = snapshot.Stats
 
 // ListenerStats holds the statistics of one listener.
 //
-//	URL       string // with the port that is in use
-//	Connected int64  // clients that are connected now
+//	URL       string // with the actual port
+//	Connected int64  // currently connected clients
 //	Traffic
-//	// CertificateEnd is when the first of its certificates expires. It is zero if there are none, or if the time is not
-//	// known.
+//	// CertificateEnd is the earliest expiry time of the listener's certificates. It is zero if there are no
+//	// certificates or the time is unknown.
 //	CertificateEnd time.Time
-//	// RevocationEnd is when the first of its revocation lists is out of date. It is zero if there are none.
+//	// RevocationEnd is the earliest expiry time of the listener's revocation lists, or zero if it has no lists.
 //	RevocationEnd time.Time
-//	// CertificateFault means that the listener uses old certificates because their files have an error now.
+//	// CertificateFault means that the listener is still using old certificates because the current files have an error.
 //	CertificateFault bool
 type ListenerStats = snapshot.ListenerStats
 

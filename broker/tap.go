@@ -73,13 +73,13 @@ type TapConnection struct{ io *transport.Conn }
 //
 //	ClientID string
 //	Shared   bool // chosen from the members of a shared subscription
-//	Stored   bool // it gets the message from the store, even if its client is away
+//	Stored   bool // it gets the message from the store, even if its client is offline
 type Recipient = event.Recipient
 
 // RemoteSubscriber is a subscriber that is not connected to this node.
 //
-//	Name string // a client identifier, or the filter of a shared subscription
-//	Node string // empty if the client is away, and for a shared subscription
+//	Name string // a client ID, or the filter of a shared subscription
+//	Node string // empty if the client is offline, and for a shared subscription
 type RemoteSubscriber = event.RemoteSubscriber
 
 // maxRecipients is the maximum length of each list of subscribers in a TapEvent.

@@ -79,7 +79,7 @@ func TestRunKeepsMessagesThroughOutageAndRestart(t *testing.T) {
 func TestRunRefusesBadArguments(t *testing.T) {
 	b, _ := newBroker(t, "")
 	for want, x := range map[string][]string{
-		"no name": {"a/b", "#"}, "needs a filter": {"out"}, `"a/#/b"`: {"out", "a/#/b"}, "cannot share": {"out", "$share/g/a"},
+		"forward name": {"a/b", "#"}, "needs a filter": {"out"}, `"a/#/b"`: {"out", "a/#/b"}, "cannot share": {"out", "$share/g/a"},
 	} {
 		err := forward.Run(t.Context(), b, x[0], x[1:], func([]forward.Message) error { return nil })
 		if err == nil || !strings.Contains(err.Error(), want) {

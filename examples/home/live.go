@@ -71,7 +71,7 @@ func welcome(out io.Writer, b *brokerProcess) error {
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(out, "Open this page in a browser. The link logs you in, once and within 10 minutes:\n\n  %s\n\n", page)
+		fmt.Fprintf(out, "Open the web UI in a browser. This single-use login link expires in 10 minutes:\n\n  %s\n\n", page)
 	}
 	fmt.Fprint(out, `Try this in a second terminal:
 

@@ -41,7 +41,7 @@ func TestListenHints(t *testing.T) {
 		syscall.EACCES:          "1024",
 		syscall.EADDRNOTAVAIL:   "no such address",
 		syscall.ENOENT:          "directory",
-		&net.DNSError{Err: "x"}: "check the host's name",
+		&net.DNSError{Err: "x"}: "check the host name",
 		errors.New("other"):     "",
 	} {
 		var b bytes.Buffer

@@ -78,7 +78,7 @@ func TestInspectProblems(t *testing.T) {
 	}
 	const refused, encrypted = "the server refused the connection", "not decoded: 8 bytes (encrypted)"
 	f(v, "", []string{"192.0.2.7:50001   " + refused, "conversation 4", encrypted}, nil)
-	f(v, "--summary", []string{"connects again and again: 192.0.2.7, 3 times", "3 connections: " + refused, encrypted}, nil)
+	f(v, "--summary", []string{"reconnects repeatedly: 192.0.2.7, 3 times", "3 connections: " + refused, encrypted}, nil)
 	f(v, "--stats", []string{"0 packets, 0 bytes, 4 conversations", "3 connections: " + refused, "lacks the TLS handshake", encrypted}, nil)
 	f(v, "--json", []string{`"problems":[{"kind":"refused"`, `"undecoded_bytes":{"encrypted":8}`, `{"kind":"reconnects"`}, nil)
 	f(v, "--json --stats", []string{`"connections":3`, `"undecoded_bytes":{"encrypted":8}`}, nil)

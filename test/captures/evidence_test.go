@@ -21,16 +21,16 @@ func TestEvidenceBeforeGuesses(t *testing.T) {
 			t.Errorf("the problems are %q; want %q, with %q and without %q, in\n%s", got, kinds, want, unwanted, text)
 		}
 	}
-	const guess, again = "a guess", "again and again"
+	const guess, again = "a guess", "reconnects repeatedly"
 	wildcard := []byte("\x30\x05\x00\x03a/+")
 	good := publish("a", nil, 0)
 	bye := []byte{0xE0, 0}
 	subscribe := (&packet.Subscribe{ID: 1, Filters: []packet.Subscription{{Filter: "a"}, {Filter: "a/#/b"}}}).Append(nil, packet.V311)
 
-	f("malformed", "after a malformed packet of the client: MQTT 3.1.1 [MQTT-3.3.2-2]", guess, func(v *invented) {
+	f("malformed", "after a malformed packet from the client: MQTT 3.1.1 [MQTT-3.3.2-2]", guess, func(v *invented) {
 		connected(v, device, "dev").Send(client, wildcard).Send(client, good).Close(server)
 	})
-	f("malformed", "the client reset the connection after a malformed packet of the server", guess, func(v *invented) {
+	f("malformed", "the client reset the connection after a malformed packet from the server", guess, func(v *invented) {
 		connected(v, device, "dev").Send(server, wildcard).Reset(client)
 	})
 	f("closed", guess, "after a malformed", func(v *invented) { // the server has tolerated it
@@ -57,7 +57,7 @@ func TestEvidenceBeforeGuesses(t *testing.T) {
 	f("", "ended by the client's DISCONNECT", "closed by the server", func(v *invented) {
 		connected(v, device, "dev").Send(client, bye).Close(server)
 	})
-	f("", "its program ends the connection itself", guess, func(v *invented) { // a large message crosses the DISCONNECT
+	f("", "the client closes the connection itself", guess, func(v *invented) { // a large message crosses the DISCONNECT
 		for range 3 {
 			connected(v, device, "dev").Send(client, bye).Send(server, publish("big", make([]byte, 900), 0)).Reset(client)
 		}

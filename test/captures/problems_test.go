@@ -125,7 +125,7 @@ func TestProblems(t *testing.T) {
 	f("connack", "refused the CONNECT: Not authorized", talk(1883, dev, "\x20\x02\x00\x05"))
 	f("plain-to-tls", "not decoded: 7 bytes (not MQTT)", talk(8883, dev, "\x15\x03\x01\x00\x02\x02\x46"))
 	f("mqtt-to-http", "use ws://", talk(8083, dev, "HTTP/1.1 400 Bad Request\r\n\r\n"))
-	f("tls-to-plain", "switch TLS off", talk(1883, tlsHello, "\x20\x02\x00\x01"))
+	f("tls-to-plain", "disable TLS", talk(1883, tlsHello, "\x20\x02\x00\x01"))
 	f("tls-handshake", "a guess: the port has no TLS", talk(1883, tlsHello, ""))
 	f("tls-handshake", "a guess: the port has no TLS", func(v *invented) { // OpenSSL answers the FIN with an alert
 		v.Open(device, 1883).Send(client, hello(1, 0)).FIN(server).Send(client, []byte("\x15\x03\x03\x00\x02\x02\x32")).FIN(client)
@@ -133,12 +133,12 @@ func TestProblems(t *testing.T) {
 	f("tls-handshake", "a guess: the client rejects the certificate", func(v *invented) {
 		v.Open(device, 8883).Send(client, hello(1, 0)).Send(server, hello(2, gcm)).Close(client)
 	})
-	f("tls-handshake", "hint: a guess: a rule of the server denies", talk(8883, tlsHello, ""))
+	f("tls-handshake", "hint: a guess: a server rule denies", talk(8883, tlsHello, ""))
 	f("tls-handshake", "hint: a guess: the server is stopped", func(v *invented) {
 		v.Open(device, 8883).Send(client, hello(1, 0)).Close(client)
 	})
-	f("no-connack", "denies the client's address, or a limit of connections", talk(1883, dev, ""))
-	for code, want := range map[byte]string{45: "renew it, or check the clock of the client", 48: "authority (CA)", 80: "the host name"} {
+	f("no-connack", "denies the client's address, or a connection limit", talk(1883, dev, ""))
+	for code, want := range map[byte]string{45: "renew it, or check the clock of the client", 48: "CA certificate", 80: "the host name"} {
 		f("tls-alert", want, func(v *invented) {
 			v.Open(device, 8883).Send(client, hello(1, 0)).Send(server, hello(2, gcm)).Send(client, []byte{21, 3, 3, 0, 2, 2, code})
 		})
@@ -167,12 +167,12 @@ func TestProblems(t *testing.T) {
 					packet.V5)).Close(server)
 		})
 	}
-	f("", `ends after a PUBLISH of 908 bytes to "big", which its buffer`, func(v *invented) {
+	f("", `disconnects after a PUBLISH of 908 bytes to "big", which its buffer`, func(v *invented) {
 		for range 3 {
 			connected(v, device, "dev").Send(server, publish("big", make([]byte, 900), 0)).Reset(client)
 		}
 	})
-	for _, want := range []string{"one client or several, as TLS hides their identifiers: 192.0.2.7, 3 times", "ctl client trouble"} {
+	for _, want := range []string{"one client or several, as TLS hides their client IDs: 192.0.2.7, 3 times", "ctl client trouble"} {
 		f("encrypted encrypted encrypted", want, func(v *invented) {
 			for range 3 {
 				secured(v, gcm).Close(client)
@@ -180,11 +180,11 @@ func TestProblems(t *testing.T) {
 		})
 	}
 	f("tls-alert", "the server sent the TLS alert protocol_version (70)", talk(8883, tlsHello, "\x15\x03\x03\x00\x02\x02\x46"))
-	f("http", "asks for no WebSocket", talk(1883, "POST / HTTP/1.1\r\n\r\n", ""))
+	f("http", "without a WebSocket upgrade", talk(1883, "POST / HTTP/1.1\r\n\r\n", ""))
 	f("http", "HTTP request got no answer", talk(1883, upgrade, ""))
 	f("websocket", `"404 Not Found"`, talk(8083, upgrade, "HTTP/1.1 404 Not Found\r\n\r\n"))
 	f("compressed", "bytes (compressed)", talk(8083, upgrade, "HTTP/1.1 101 OK\r\nSec-WebSocket-Extensions: permessage-deflate\r\n\r\n"))
-	f("websocket", "the server sent a wrong frame", talk(8083, upgrade, upgraded+"\x81\x01x"))
+	f("websocket", "the server sent an invalid frame", talk(8083, upgrade, upgraded+"\x81\x01x"))
 	f("", "1 packet, 2 bytes; server: 2 packets", func(v *invented) { // after a search, a wrong frame may be the search's fault
 		pong := []byte("\x82\x02\xD0\x00")
 		v.Join(device, 1883).Send(client, []byte("\x82\x82\x00\x00\x00\x00\xC0\x00")).
@@ -203,7 +203,7 @@ func TestProblems(t *testing.T) {
 		v.Join(device, 8883).Send(server, bytes.Repeat(sealed(23, 5000), 2)[100:])
 	})
 
-	f("keep-alive", "broke its keep alive", func(v *invented) {
+	f("keep-alive", "exceeded its keep-alive interval", func(v *invented) {
 		c := connected(v, device, "dev")
 		v.Wait(15 * time.Second)
 		c.Close(server)
@@ -236,17 +236,17 @@ func TestProblems(t *testing.T) {
 			}
 		}
 	}
-	for _, want := range []string{"again and again: dev from 192.0.2.7 and 192.0.2.8, 4 times", "throw each other out"} {
+	for _, want := range []string{"reconnects repeatedly: dev from 192.0.2.7 and 192.0.2.8, 4 times", "keep disconnecting each other"} {
 		f("taken-over taken-over taken-over", want, moves("192.0.2.8", device, "192.0.2.8"))
 	}
-	f("taken-over taken-over", "2 connections: a connection from another address took over the client identifier\n        hint: one device",
+	f("taken-over taken-over", "2 connections: a connection from another address took over the client ID\n        hint: one device",
 		moves("192.0.2.8", "192.0.2.9"))
 	f("connack", "Not authorized", func(v *invented) { // a refused client takes nothing over
 		old := connected(v, device, "dev")
 		talk(1883, dev, "\x20\x02\x00\x05")(v)
 		old.Close(server)
 	})
-	f("connack connack connack", "again and again: 192.0.2.7, 3 times", func(v *invented) {
+	f("connack connack connack", "reconnects repeatedly: 192.0.2.7, 3 times", func(v *invented) {
 		for _, id := range []string{"a", "b", "c"} {
 			talk(1883, string(connect(id)), "\x20\x02\x00\x04")(v)
 		}
@@ -330,7 +330,7 @@ func TestAlerts(t *testing.T) {
 func TestCertificateTimes(t *testing.T) {
 	authority := pki.New(t.TempDir(), "authority")
 	sized := func(b []byte) []byte { return append([]byte{0, byte(len(b) >> 8), byte(len(b))}, b...) }
-	for year, want := range map[int]string{2020: "expired on 2021-01-01: renew it", 2023: "authority (CA)", 2024: "not valid before 2024"} {
+	for year, want := range map[int]string{2020: "expired on 2021-01-01: renew it", 2023: "CA certificate", 2024: "not valid before 2024"} {
 		leaf := authority.Leaf("broker", func(c *x509.Certificate) { // the capture is of 2023
 			c.NotBefore = time.Date(year, 1, 1, 0, 0, 0, 0, time.UTC)
 			c.NotAfter = time.Date(year+1, 1, 1, 0, 0, 0, 0, time.UTC)

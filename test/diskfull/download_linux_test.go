@@ -62,7 +62,7 @@ func TestDownloadOnFullDisk(t *testing.T) {
 		io.Copy(rest, zeros{})
 		out, err = p.ctl("backup-link")
 	}
-	if err == nil || !strings.Contains(out, "no room to prepare the backup") {
+	if err == nil || !strings.Contains(out, "disk to prepare the backup") {
 		t.Errorf("without a free byte: %v: %s", err, out)
 	}
 	if left, _ := filepath.Glob(filepath.Join(data, ".download*")); left != nil {

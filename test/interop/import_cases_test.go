@@ -67,7 +67,7 @@ func importedListeners() []importCase {
 		},
 		{
 			name: "a port with settings for each", in: "everybody; everybody",
-			conf: perListener + "port 1883\nlistener 1884\nallow_anonymous true\n", doors: "1883 1884", noted: "as by Mosquitto 2.1",
+			conf: perListener + "port 1883\nlistener 1884\nallow_anonymous true\n", doors: "1883 1884", noted: "refused, as in Mosquitto",
 		},
 		{
 			name: "a limit before the first listener", in: "everybody; everybody",

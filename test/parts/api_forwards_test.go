@@ -157,15 +157,15 @@ func TestTroubleOfAForward(t *testing.T) {
 		{forwards.Forward{State: "up", Since: old, LastDropAt: old, Drops: map[string]uint64{"queue_full": 1}}, ""},
 		{forwards.Forward{State: "waiting", Since: recent, Oldest: recent}, ""},
 		{forwards.Forward{State: "up", Since: old, Oldest: old, Holds: true}, ""},
-		{forwards.Forward{State: "waiting", Since: old, Oldest: old, Holds: true}, "it has not worked for 1h"},
-		{forwards.Forward{State: "paused", Since: recent, Oldest: old}, "its oldest message has waited for 1h0m0s; it is paused"},
+		{forwards.Forward{State: "waiting", Since: old, Oldest: old, Holds: true}, "the forward has not worked for 1h"},
+		{forwards.Forward{State: "paused", Since: recent, Oldest: old}, "has been queued for 1h0m0s (state: paused"},
 		{forwards.Forward{State: "waiting", Oldest: old, Backlog: 7, Problem: "no route", Hint: "plug it in"},
-			"backlog of 7: no route; plug it in"},
-		{forwards.Forward{State: "up", LastDropAt: recent, Drops: map[string]uint64{"queue_full": 2}}, "it drops messages (queue_full: 2)"},
-		{forwards.Forward{State: "up", LastRejectedAt: recent, Rejected: 2}, "it has set 2 messages aside"},
+			"backlog: 7): no route; plug it in"},
+		{forwards.Forward{State: "up", LastDropAt: recent, Drops: map[string]uint64{"queue_full": 2}}, "dropped (queue_full: 2)"},
+		{forwards.Forward{State: "up", LastRejectedAt: recent, Rejected: 2}, "the dead-letter queue has 2 messages"},
 		{forwards.Forward{State: "up", LastRejectedAt: old, Rejected: 2}, ""},
 		{forwards.Forward{State: "up", LastRejectedAt: recent}, ""},
-		{forwards.Forward{State: "elsewhere"}, "does not answer"},
+		{forwards.Forward{State: "elsewhere"}, "does not respond"},
 	} {
 		got := ""
 		for _, f := range fault.Of(x.Trouble(now)) {

@@ -58,7 +58,7 @@ func TestDoubtfulRolesAreNamed(t *testing.T) {
 	imported := must[users.Import](w, "access-import", params{"file": `{"role":"b","rules":` + rules + "}"})
 	for _, got := range [][]string{set.Warnings, imported.Warnings} {
 		text := strings.Join(got, "\n")
-		for _, want := range []string{"rule 1: the denial takes ${username}", "takes the *", "because rule 2 allows"} {
+		for _, want := range []string{"rule 1: the denial treats ${username}", "treats the *", "because rule 2 allows"} {
 			if len(got) != 3 || !strings.Contains(text, want) {
 				t.Errorf("got %q, want three warnings, and one with %q", got, want)
 			}

@@ -83,7 +83,7 @@ func TestCtlFindsWhatRuns(t *testing.T) {
 	expect("probes", "this is watcher")
 
 	kill := start(control.Program{Data: "second"})
-	expect("purge --away-for 1h", `you run 2 .*\n.*--data \S+first or --data \S+second`)
+	expect("purge --away-for 1h", `you are running 2 .*\n.*--data \S+first or --data \S+second`)
 	kill()
 	expect("clients", "this is first")
 

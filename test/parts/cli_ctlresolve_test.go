@@ -120,7 +120,7 @@ func TestCtlSaysWhatItIgnores(t *testing.T) {
 		{"user denied nobody", 0, `no user "nobody"`},
 		{"device list --role nothing", 0, `no role "nothing"`},
 		{"run list --probe nothing", 0, `no probe "nothing"`},
-		{"user set lamp", 0, "changes nothing"},
+		{"user set lamp", 0, "has no effect without a flag"},
 		{"client show fleet", 1, "a or b"},
 		{"device show door", 0, "user:door or zigbee:door"},
 		{"device watch door", 0, "user:door or zigbee:door"},
@@ -144,7 +144,7 @@ func TestCtlSaysWhatItIgnores(t *testing.T) {
 		{"forward add a --kind http --time-zone UTC --time t", 0, ""},
 		{"forward add a --kind postgres --time-zone UTC", 0, ""},
 		{"trace --topic a --limit -1", 0, "a negative --limit"},
-		{"why --client 192.0.2.7", 0, `stands for the client "ESP"`},
+		{"why --client 192.0.2.7", 0, `refers to the client "ESP"`},
 		{"user import " + archive, 1, "is an archive"},
 		{"why lamp", 2, "`myelin ctl why --client lamp`"},
 	} {

@@ -166,7 +166,7 @@ func TestARuleSeesADeclaredValueAsThePageDoes(t *testing.T) {
 	hub := s.declarer(0, "hub")
 	s.declare(hub, "1", "Hall", `"p": "binary_sensor", "dev_cla": "motion", "off_dly": 1`)
 	s.send(hub, "devices/hub/Hall", "moving", false)
-	const note = `the declared value "Motion" has not appeared in the messages on "devices/hub/Hall"; it expects "ON" or "OFF"`
+	const note = `the discovered value "Motion" has not appeared in messages on "devices/hub/Hall"; it expects "ON" or "OFF"`
 	answers(s, "device-timeline", values{"device": "hub"}, note, func(l devices.DeviceTimeline) string { return l.Incomplete })
 	s.send(hub, "devices/hub/Hall", "ON", false)
 	s.showsValue("hub", "Motion off with 0 points")

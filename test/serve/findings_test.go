@@ -26,7 +26,7 @@ type deviceFault struct {
 
 func deviceFaults() []deviceFault {
 	return []deviceFault{
-		{"worker", "stalled", "it has stopped acknowledging messages, so further ones wait", func(s *site, name string) {
+		{"worker", "stalled", "the client has stopped acknowledging messages, so new messages are queued", func(s *site, name string) {
 			s.subscribeTo(s.dial(1, name, client.Options{ClientID: name, ManualAck: true, ReceiveMaximum: 1}), "devices/worker/jobs")
 			s.sendFromHome("devices/worker/jobs", "1", "2")
 		}},
@@ -54,10 +54,10 @@ func deviceFaults() []deviceFault {
 				s.leave(c)
 			}
 		}},
-		{"relay", "denied", "the broker has refused the subscription to other/#: Not authorized (0x87)", func(s *site, name string) {
+		{"relay", "denied", "the broker refused the subscription to other/#: Not authorized (0x87)", func(s *site, name string) {
 			_, _ = s.dial(2, name, client.Options{ClientID: name}).Subscribe(s.ctx, func(*client.Received) {}, client.Filter("other/#", 1))
 		}},
-		{"display", "lost", "it has lost 1 message: too large", func(s *site, name string) {
+		{"display", "lost", "the client lost 1 message: too large", func(s *site, name string) {
 			s.subscribeTo(s.dial(0, name, client.Options{ClientID: name, MaxPacket: 1024}), "devices/display/picture")
 			s.sendFromHome("devices/display/picture", strings.Repeat("x", 2000))
 		}},
@@ -69,7 +69,7 @@ func deviceFaults() []deviceFault {
 				}
 			}
 		}},
-		{"pump", "unstable", "its connection broke 3 times; the last time: it disconnected with the reason Protocol error (0x82)",
+		{"pump", "unstable", "the connection dropped 3 times; most recently: the client disconnected with reason Protocol error (0x82)",
 			func(s *site, name string) {
 				for node := range 3 {
 					c := s.dial(node, name, client.Options{ClientID: name})

@@ -103,7 +103,7 @@ func TestReloadOfForwards(t *testing.T) {
 	for range 3 {
 		s.ctl("publish", values{"topic": "a", "payload": strings.Repeat("x", 600), "qos": 1})
 	}
-	s.at(0).shows("run-probe", values{"probe": "forward far"}, "it drops messages (queue_full: ")
+	s.at(0).shows("run-probe", values{"probe": "forward far"}, "messages are being dropped (queue_full: ")
 	write("\n" + bridge + "history: {topics: [c]}\n")
 	s.reload()
 	n.log.await(t, `(changed=\[sinks\])`)
@@ -115,7 +115,7 @@ func TestTwoForwardsWithOneName(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "myelin.yaml")
 	for text, want := range map[string]string{
 		fmt.Sprintf("sinks:\n"+sink+sink, "a", "a"):                                         ":3: two forwards",
-		fmt.Sprintf("sinks:\n"+sink+"bridges: [{name: a, url: 'mqtt://h', out: [a]}]", "a"): "the first is in line 2",
+		fmt.Sprintf("sinks:\n"+sink+"bridges: [{name: a, url: 'mqtt://h', out: [a]}]", "a"): "the first is on line 2",
 		fmt.Sprintf("history: {topics: [a]}\nsinks:\n"+sink, "history"):                     ":3: two forwards",
 	} {
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
@@ -135,13 +135,13 @@ func TestDoubtfulForwards(t *testing.T) {
 	for text, want := range map[string]string{
 		bridge + "except: ['cameras/+']":                        "",
 		bridge + "except: ['cameras/*']":                        ":2: bridge b takes the *",
-		bridge + "except: a/b, c/d":                             "with the comma",
-		bridge + "out: a/b, c/d":                                "with the comma",
+		bridge + "except: a/b, c/d":                             "comma included",
+		bridge + "out: a/b, c/d":                                "comma included",
 		bridge + "except: [“a/b”]":                              "typographic",
 		bridge + "except: ['a/{b}']":                            "braces",
 		"sinks: [{name: s, topics: ['a/{b}'], prometheus: {}}]": "",
 		"sinks: [{name: s, topics: ['{b}/*'], prometheus: {}}]": "sink s takes the *",
-		"history: {topics: ['z/{device}']}":                     "the history takes the braces",
+		"history: {topics: ['z/{device}']}":                     "the history treats the braces",
 		"history: {keep: 365d}":                                 "no topics",
 		"history: {topics: [a], keep: 12m}":                     "only 12m",
 	} {

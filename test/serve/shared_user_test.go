@@ -19,7 +19,7 @@ func TestWhyDoesNotBlameAClientForAnotherOfItsUser(t *testing.T) {
 	}
 	s.lists(nil, "user:home online unstable")
 	isUnstable := func(answer json.RawMessage) string {
-		return fmt.Sprint(strings.Contains(string(answer), "connection broke"))
+		return fmt.Sprint(strings.Contains(string(answer), "connection dropped"))
 	}
 	answers(s, "why", values{"client": "bad"}, "true", isUnstable)
 	answers(s, "why", values{"client": "good"}, "false", isUnstable)

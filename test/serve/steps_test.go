@@ -229,7 +229,7 @@ func TestStepsAfterAnInterruptedRestore(t *testing.T) {
 	})
 	tryCommand(t, io.MultiReader(bytes.NewReader(dump[:len(dump)/2]), snapshot), "store", "restore", "-", "--data", working)
 
-	hint := "delete what is in " + data + ", and restore or import again"
+	hint := "delete the contents of " + data + ", and restore or import again"
 	s.nodes[0].set("data", data)
 	s.failsToStart(hint)
 	if code, _, notes := tryCommand(t, nil, "store", "restore", file, "--data", data); code != 1 || !strings.Contains(notes, hint) {

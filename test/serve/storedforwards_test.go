@@ -127,15 +127,15 @@ func unfitForwardsAreRefused(t *testing.T, s *forwardingSite) {
 		field, detail string
 		v             values
 	}{
-		{"name", "belongs to", s.graphs(values{"name": "filed"})},
-		{"name", "belongs to", s.graphs(values{"name": "history"})},
-		{"name", "is no name", s.graphs(values{"name": "a/b"})},
+		{"name", "already used", s.graphs(values{"name": "filed"})},
+		{"name", "already used", s.graphs(values{"name": "history"})},
+		{"name", "not a valid forward name", s.graphs(values{"name": "a/b"})},
 		{"", "cannot unmarshal", s.graphs(values{"password": values{"file": s.file}})},
 		{"ca", "no certificate", s.graphs(values{"ca": ca.File})},
 		{"cert", "no certificate", s.graphs(values{"cert": leaf.Cert, "key": leaf.Key})},
-		{"key", "not the unencrypted key", s.graphs(values{"cert": string(cert), "key": leaf.Key})},
-		{"key", "has a private key", s.graphs(values{"cert": string(cert) + string(key)})},
-		{"table", "does not have", s.graphs(values{"table": "a"})},
+		{"key", "unencrypted private key", s.graphs(values{"cert": string(cert), "key": leaf.Key})},
+		{"key", "contains a private key", s.graphs(values{"cert": string(cert) + string(key)})},
+		{"table", "does not support", s.graphs(values{"table": "a"})},
 		{"address", "a password", s.graphs(values{"address": "http://ada:" + hidden + "@127.0.0.1:1"})},
 		{"topics", "named level", s.graphs(values{"topics": []string{"a{b}"}})},
 		{"tags", "room: ", s.graphs(values{"tags": []string{"room=1 +"}})},
@@ -151,7 +151,7 @@ func unfitForwardsAreRefused(t *testing.T, s *forwardingSite) {
 		{"address", "Unix socket", of("bridge", "address", "unix://"+s.file)},
 		{"address", "login", of("bridge", "address", "mqtt://ada:"+hidden+"@127.0.0.1:1")},
 		{"address", "query", of("bridge", "address", "ws://127.0.0.1:1/?key="+hidden)},
-		{"qos", "no QoS", values{"name": "a", "kind": "bridge", "address": "mqtt://127.0.0.1:1", "fetch": []string{"a"}, "qos": "7"}},
+		{"qos", "valid QoS", values{"name": "a", "kind": "bridge", "address": "mqtt://127.0.0.1:1", "fetch": []string{"a"}, "qos": "7"}},
 		{"webhook", "http://", of("http", "webhook", "file://"+s.file+hidden)},
 		{"headers", "NAME: VALUE", of("http", "headers", hidden)},
 		{"new_topic", "come back", of("publish", "new_topic", "filed")},
@@ -229,7 +229,7 @@ func theFileWinsOverAStoredSink(t *testing.T, s *forwardingSite) {
 	s.ctl("forward-add", values{"name": "echo", "kind": "publish", "topics": []string{"ping/{n}"}, "new_topic": "pong/{n}"})
 	s.configure(`{name: taken, topics: ["pong/{n}"], publish: {topic: "ping/{n}"}}`)
 	s.reload()
-	s.allShow("forward-stored", `"topics":["a"],"unused":"the name belongs`)
+	s.allShow("forward-stored", `"topics":["a"],"unused":"the name is already used`)
 	s.allShow("forwards", `"name":"taken","kind":"publish"`)
 	s.has("forward-remove", values{"forward": "taken", "discard": true}, `"kept":0,"deleted":0`)
 

@@ -143,7 +143,7 @@ func (h *home) injectFaults() map[string]string {
 	}
 	return map[string]string{
 		"plug0": "is offline: ", "garage": "is offline: ", "zigbee:leak": "gateway says that it is offline",
-		"plug1": "user name or password", "relay1": "client identifier belongs to the user", "lamp1": "its last will is not allowed",
+		"plug1": "user name or password", "relay1": "client ID in use by user", "lamp1": "will topic not allowed",
 	}
 }
 
@@ -215,7 +215,7 @@ func (h *home) twoDevicesDisplaceEachOther() {
 	for i := range 30 {
 		h.attempt(i%2, fmt.Sprint("127.0.0.", 2+i%2), "plug2", packet.Connect{ClientID: "plug2", Password: []byte("secret")})
 	}
-	const cause = "from 127.0.0.2 and 127.0.0.3 have the same client identifier, and have replaced each other 30 times"
+	const cause = "from 127.0.0.2 and 127.0.0.3 use the same client ID and have replaced each other 30 times"
 	answers(h.site, "device", values{"device": "plug2"}, cause, func(d devices.DeviceDetail) string {
 		return partOf(fmt.Sprint(d.Problem), cause)
 	})

@@ -70,7 +70,7 @@ func aMissedMessageIsExplained(t *testing.T, s *site) {
 	if err := c.Disconnect(s.ctx); err != nil {
 		t.Fatal(err)
 	}
-	await("the trace", func() bool { publish(); return strings.Contains(steps.String(), "to sleeper: it is offline") })
+	await("the trace", func() bool { publish(); return strings.Contains(steps.String(), "to sleeper: the client is offline") })
 	await("the missed message", says("no", "qos 0", "absent"))
 
 	wrong := client.Options{ClientID: "sleeper", Username: "unknown", Password: []byte("x"), NoReconnect: true}

@@ -308,7 +308,7 @@ test('devices with stored users', async (t) => {
         ...['-u', 'garage', '-P', passwords.garage, '-i', 'garage', '--will-topic', 'shelly-1/online'],
       )
     for (let i = 0; i < 3; i++) await assert.rejects(publish())
-    await showsAll(page, 'Cannot connect', 'Refused 3 times', 'of its last will is not allowed')
+    await showsAll(page, 'Cannot connect', 'Refused 3 times', 'will topic not allowed')
     await looksRight(page, 'device-refused')
     await click(page, '.caution.top button', 'Allow…')
     await showsAll(page, 'shelly-1/online as its last will')

@@ -142,7 +142,7 @@ test('a home', async (t) => {
   await t.test('a refusal needs attention from its third attempt, on every view', async () => {
     for (let attempt = 0; attempt < 3; attempt++) await assert.rejects(withWill())
     await showsAll(page, 'greenhouse and 1 more need attention.', 'The broker is healthy.')
-    await showsAll(page, 'garage-door cannot connect since', 'The topic of its last will is not allowed.')
+    await showsAll(page, 'garage-door cannot connect since', 'Last will topic not allowed.')
     await hasRows(page, 2)
     await looksRight(page, 'now-home')
     await openView(page, 'topics')

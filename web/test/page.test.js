@@ -139,7 +139,7 @@ test('the page', async (t) => {
 
     const other = await newPage(await browser.createBrowserContext())
     await other.goto(url)
-    await other.waitForFunction(() => document.body.innerText.includes('this link was used before'))
+    await other.waitForFunction(() => document.body.innerText.includes('this link was already used'))
     await other.close()
   })
 

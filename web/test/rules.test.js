@@ -114,12 +114,12 @@ test('rules on values', async (t) => {
     await program.ctl('device', 'watch', 'sold', '--interval', '1s')
     await ask('/access/users/sold', 'DELETE')
     await openView(page, 'now')
-    await showsAll(page, 'does not know it any more')
+    await showsAll(page, 'no longer knows it')
     await click(page, '.problems a', 'sold')
     await showsAll(page, 'remove its watch', 'Remove')
     for (const view of ['probes', 'alerts']) {
       await openView(page, view)
-      await showsAll(page, 'does not know it any more')
+      await showsAll(page, 'no longer knows it')
       assert.equal(await page.$('a[href*="device?"][href*=sold]'), null, `${view} leads to the device`)
     }
     await program.ctl('probe', 'remove', 'device sold')

@@ -33,7 +33,7 @@ try {
   await page.waitForSelector('.problem a[href$=cellar-meter]', { timeout: 300_000 }) // after its third broken connection
   await showsAll(
     page,
-    'cellar-meter is disconnected often',
+    'cellar-meter disconnects frequently',
     '1 is not online',
     'bath-heater Disconnected',
     '°C',

@@ -104,7 +104,7 @@ test('the settings of a new broker, whose certificate is only accepted', async (
 
   await t.test('no link is offered while only this machine can reach the page', async () => {
     await click(page, 'button', 'Show a link')
-    await showsAll(page, 'only this machine can reach the page')
+    await showsAll(page, 'only this machine can reach the web UI')
   })
 
   await t.test('the address of the roles leads to them', async () => {
@@ -165,7 +165,7 @@ test('the settings behind a proxy', async (t) => {
     await phone.goto(link)
     await phone.waitForSelector('main.now .view h1')
     await late.goto(link)
-    await showsAll(late, 'this link was used before')
+    await showsAll(late, 'this link was already used')
   })
 
   await t.test('a reader sees the settings, and no button', async () => {

@@ -61,57 +61,57 @@ func handshakeWords(c Cause) (_ Words, ok bool) {
 	var w Words
 	switch c.Kind {
 	case LeftAfterHandshake:
-		w.Seen = "it left after the TLS handshake, without a CONNECT"
+		w.Seen = "the client disconnected after the TLS handshake, without a CONNECT"
 		w.Usually = "a health check, or a client that lacks the broker's CA certificate or uses another host name"
 	case LeftInHandshake:
-		w.Seen = "it left during the TLS handshake, without giving a reason"
+		w.Seen = "the client disconnected during the TLS handshake, without giving a reason"
 		w.Usually = "the client lacks the broker's CA certificate, uses another host name, has a wrong clock or is out of memory"
 	case LeftBeforeConnect:
-		w.Seen = "it left without a CONNECT"
+		w.Seen = "the client disconnected without a CONNECT"
 		w.Usually = "a health check or a port scan"
 	case SlowHandshake:
-		w.Seen = "its TLS handshake did not end within limits.connect_timeout"
+		w.Seen = "the TLS handshake did not complete within limits.connect_timeout"
 		w.Usually = "a slow device, or a network that loses large packets"
 	case NoConnect:
 		w.Seen = "no CONNECT arrived within limits.connect_timeout"
 		w.Usually = "a weak network, or a program that does not speak MQTT"
 	case NotTLS:
-		w.Seen = "it sent something other than TLS to a TLS port"
-		w.Usually = "TLS is switched off in the client, or the port is wrong"
+		w.Seen = "the client sent something other than TLS to a TLS port"
+		w.Usually = "TLS is disabled in the client, or the port is wrong"
 	case NoCommonVersion:
-		w.Seen = "it has no TLS version in common with the listener"
+		w.Seen = "the client has no TLS version in common with the listener"
 		w.Usually = "the client's TLS is older than tls.min_version"
 	case NoCommonCipher:
-		w.Seen = "it has no cipher suite, curve or signature algorithm in common with the listener"
+		w.Seen = "the client has no cipher suite, curve or signature algorithm in common with the listener"
 		w.Usually = "an old device that needs an RSA certificate or tls.rsa_key_exchange"
 	case UnknownAuthority:
-		w.Seen = `it rejected the broker's certificate with the TLS alert "unknown certificate authority"`
+		w.Seen = `the client rejected the broker's certificate with the TLS alert "unknown certificate authority"`
 		w.Usually = "the client lacks the broker's CA certificate"
 	case CertificateRejected:
-		w.Seen = "it rejected the broker's certificate with a TLS alert"
+		w.Seen = "the client rejected the broker's certificate with a TLS alert"
 		w.Usually = "the client lacks the broker's CA certificate, uses another host name, or has a wrong clock; " +
 			"or the certificate has expired"
 	case ClientError:
-		w.Seen = `it left with the TLS alert "internal error"`
+		w.Seen = `the client disconnected with the TLS alert "internal error"`
 		w.Usually = "the client uses a host name or address that the broker's certificate lacks, or is out of memory"
 	case NoClientCertificate:
-		w.Seen = "it sent no client certificate, and the listener requires one"
-		w.Usually = "the client has no certificate from an authority in tls.client_ca"
+		w.Seen = "the client sent no client certificate, and the listener requires one"
+		w.Usually = "the client has no certificate from a CA in tls.client_ca"
 	case BadClientCertificate:
-		w.Seen = "the broker refused its certificate (" + c.Text + ")"
+		w.Seen = "the broker refused the client certificate (" + c.Text + ")"
 	case BadWebSocket:
 		w.Seen = c.Text
 		w.Usually = "the client's URL has the wrong scheme, port or path"
 	case NoProxyHeader:
-		w.Seen = "its address is in access.proxies, but it sent no valid PROXY header"
-		w.Usually = "the PROXY protocol is switched off in the proxy"
+		w.Seen = "the client's address is in access.proxies, but it sent no valid PROXY header"
+		w.Usually = "the PROXY protocol is disabled in the proxy"
 	case StrayProxyHeader:
-		w.Seen = "it sent a PROXY header, but its address is not in access.proxies"
+		w.Seen = "the client sent a PROXY header, but its address is not in access.proxies"
 	case AddressDenied:
-		w.Seen = "the listener does not allow its address"
+		w.Seen = "the listener does not allow the client's address"
 	case Crowded:
 		w.Seen = "the broker was overloaded with handshakes, because too many clients were connecting"
-		w.Usually = "many devices reconnect at once, and get in when they retry"
+		w.Usually = "many devices reconnect at once, and succeed when they retry"
 	case TLSFailed, ConnectionLimit:
 		w.Seen = c.Text
 	default:

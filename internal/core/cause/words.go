@@ -22,7 +22,7 @@ func (c Cause) Words() Words {
 	case WillDenied:
 		return Words{Seen: "last will topic not allowed"}
 	case IdentifierInUse:
-		return Words{"its client identifier belongs to " + c.Rival.describe(), "two devices have the same client identifier"}
+		return Words{"client ID in use by " + c.Rival.describe(), "two devices use the same client ID"}
 	case CutPublish:
 		return Words{c.Text, "the client exits or sleeps before the message is fully sent, or its network failed"}
 	case Closed:
@@ -30,7 +30,7 @@ func (c Cause) Words() Words {
 	case KeepAlive:
 		return Words{
 			Seen:    "no data received within the keep-alive interval",
-			Usually: "it has lost its power or its network, its program blocks or never pings, or it sleeps without a DISCONNECT",
+			Usually: "the client lost power or network, is blocked or never pings, or sleeps without a DISCONNECT",
 		}
 	case Stalled:
 		return Words{
@@ -60,7 +60,7 @@ func (c Cause) takeoverWords() Words {
 	if c.Rival.Address == "" {
 		return Words{
 			Seen:    replaced,
-			Usually: "it came back after a restart or a network failure, or two programs have the same client identifier",
+			Usually: "the client reconnected after a restart or network failure, or two clients use the same client ID",
 		}
 	}
 	return Words{replaced + ", from " + Host(c.Rival.Address), "two devices use the same client ID"}
@@ -81,7 +81,7 @@ func (c Cause) codeAndText() string {
 func (p Peer) describe() string {
 	text := "another user"
 	if p.User != "" {
-		text = "the user " + strconv.Quote(p.User)
+		text = "user " + strconv.Quote(p.User)
 	}
 	if p.Address != "" {
 		text += " at " + Host(p.Address)

@@ -177,14 +177,14 @@ func (v Verdict) describe(f *Facts) (state string, rest cause.Words) {
 		return "it is silent", rest
 	case f.IsOwnGateway:
 		rest.Seen = "it is connected, but says that it is unavailable"
-		rest.Usually = "its program cannot reach the sensor or appliance that it reads"
+		rest.Usually = "the client cannot reach the sensor or appliance that it reads"
 		if f.Detectors > 0 {
 			rest.Usually = "its radio has failed or is unplugged"
 		}
 		return "", rest
 	case f.BehindGateway:
 		rest.Seen = "its gateway says that it is offline"
-		rest.Usually = cmp.Or(f.OfflineHint, "it has no power, or is out of the range of the gateway")
+		rest.Usually = cmp.Or(f.OfflineHint, "the device has no power or is out of range of the gateway")
 		return "", rest
 	case f.AtItsHost != nil:
 		rest = f.AtItsHost.Words()

@@ -36,7 +36,7 @@ type Activity struct {
 	PacketID                      uint16
 	Checksum                      uint32 // of the payload; 0 if it is unknown
 	Sampled                       bool   // later messages on this topic in the same second were not recorded
-	Filtered                      bool   // at the time, the access rules could deny individual messages; set for all kinds
+	Filtered                      bool   // at the time, the ACL could deny individual messages; set for all kinds
 }
 
 // ActivityKind is what a client has done.
@@ -60,8 +60,8 @@ type ActivityReport struct {
 	// The report covers every client that has connected since ClientsSince, and every topic that has had a message
 	// since TopicsSince.
 	ClientsSince, TopicsSince time.Time
-	RulesChanged              time.Time // the last change of the access rules, or the start
-	// QueuesQoS0 means that messages with QoS 0 wait for absent clients.
+	RulesChanged              time.Time // the last ACL change, or startup
+	// QueuesQoS0 means that QoS 0 messages are queued for offline clients.
 	QueuesQoS0 bool
 	// Unacknowledged lists the QoS 1 messages that a subscriber had not acknowledged when its connection ended, the
 	// latest first. At and ClientID describe the end of the connection; Topic and Checksum describe the message.

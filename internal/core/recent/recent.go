@@ -52,7 +52,7 @@ type RefusedSubscription struct {
 	ClientID string
 	Filter   string // at most 256 bytes
 	Code     packet.Reason
-	Rule     string // the access rule that forbids it; empty for other reasons
+	Rule     string // the ACL rule that denies it; empty for other reasons
 	At       time.Time
 }
 

@@ -26,7 +26,7 @@ func TestAMessageWithFieldsHasItsMainValues(t *testing.T) {
 
 func TestSettingsWithoutThePasswordSaySo(t *testing.T) {
 	d := DeviceDetail{Settings: &users.DeviceLogin{User: "plug", Settings: "Backlog MqttPassword PASSWORD\n"}}
-	const want = "in place of PASSWORD, or get a new one: myelin ctl user password plug\n\nBacklog"
+	const want = "PASSWORD with the device's password, or generate a new one: myelin ctl user password plug\n\nBacklog"
 	if got := d.Text(); !strings.Contains(got, want) {
 		t.Errorf("got %q, want it to contain %q", got, want)
 	}

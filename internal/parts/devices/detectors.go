@@ -15,7 +15,7 @@ import (
 // works and reports the availability of that one detector. At all other times, its watch stays quiet.
 
 // zigbeeOfflineHint explains why a healthy Zigbee detector may be offline.
-const zigbeeOfflineHint = "it has no power, or is out of range; zigbee2mqtt also marks a battery device offline after 25 hours " +
+const zigbeeOfflineHint = "the device has no power or is out of range; zigbee2mqtt also marks a battery device offline after 25 hours " +
 	"without a message, so raise its setting availability.passive.timeout if the detector reports less often"
 
 // isKnownDetector reports whether zigbee2mqtt or a discovery message describes the device as a detector.

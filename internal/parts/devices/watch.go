@@ -59,8 +59,8 @@ func (a *API) sight(ctx context.Context, s *api.Server, id string, limit time.Du
 		return probe.Sighting{BrokerStart: a.started, Retired: true, Unlisted: true}, nil
 	}
 	if i < 0 {
-		const hint = "if the device was removed, remove its watch on the page, or with `myelin ctl probe remove`"
-		return probe.Sighting{BrokerStart: a.started, Unlisted: true, Seen: "the broker does not know it any more", Hint: hint}, nil
+		const hint = "if the device was removed, remove its watch in the web UI or with `myelin ctl probe remove`"
+		return probe.Sighting{BrokerStart: a.started, Unlisted: true, Seen: "the broker no longer knows it", Hint: hint}, nil
 	}
 	e := a.update(s.Broker(), r, &r.all[i])
 	if e.Connected && e.declared() == nil && len(r.all) >= smallRoster {

@@ -61,7 +61,7 @@ func TestPublicStatus(t *testing.T) {
 	_, state := apitest.Ask(t, http.MethodGet, shown+badge)
 	_, availability := apitest.Ask(t, http.MethodGet, shown+strings.Replace(badge, "state", "availability", 1))
 	for text, wanted := range map[string][]string{
-		page:         {"The service works.", "The &lt;b&gt;kitchen", "<h2>house</h2>", "100 % available", "Planned maintenance"},
+		page:         {"The service is operational.", "The &lt;b&gt;kitchen", "<h2>house</h2>", "100 % available", "Planned maintenance"},
 		state:        {"<svg", "The &lt;b&gt;kitchen", "works"},
 		availability: {"<svg", "100 % in 90 days"},
 	} {

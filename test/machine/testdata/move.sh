@@ -12,7 +12,7 @@ move() {
 	add_user lamp tasmota
 	add_user hass home-assistant
 	leave_messages moved
-	refuses 'still runs' sudo myelin init --service --from .
+	refuses 'is still running' sudo myelin init --service --from .
 	systemctl stop folder
 
 	# A file that the service would lack stops the move before anything changes.

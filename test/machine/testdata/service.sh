@@ -14,7 +14,7 @@ set_up() {
 	grep "https://$address:8090/#code=" $out
 	fingerprint=$(lan openssl s_client -connect "$address:8090" </dev/null 2>/dev/null | openssl x509 -noout -fingerprint -sha256)
 	grep "^  ${fingerprint#*=}$" $out
-	refuses 'set up already' sudo myelin init --service
+	refuses 'already set up' sudo myelin init --service
 
 	# The file is the one that `serve --init` writes.
 	myelin init --config own.yaml --data /var/lib/myelin

@@ -55,7 +55,7 @@ fill_disk() {
 	systemctl stop myelin
 	refuses 'No space' fallocate --length 3G /filler
 	refuses failed systemctl start myelin
-	says 'make room on its disk' journal
+	says 'free up disk space' journal
 	rm /filler
 	eventually store_is ok
 	eventually device hass pub -t a -m b

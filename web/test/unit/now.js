@@ -78,7 +78,7 @@ export default {
     equal(headline()[0], unknown)
   },
   'above 60 devices, only red findings count'() {
-    const causes = [cause('unstable', 'are disconnected often', ['a', 'b'])]
+    const causes = [cause('unstable', 'disconnect frequently', ['a', 'b'])]
     equal(headline({ counts: counts(60, 58), causes })[0], 'a and 1 more need attention.')
     /** @type {any} */
     const devices = { counts: counts(61, 58), causes }
