@@ -69,7 +69,7 @@ func TestRedrawnScreen(t *testing.T) {
 	if err := w.put([]string{"123456789", "1234567890", "c", "d"}); err != nil {
 		t.Fatal(err)
 	}
-	if got, want := out.String(), "\x1b[H123456789\x1b[K\r\n12345678…\x1b[K\r\nand 2 li…\x1b[K\x1b[J"; got != want {
+	if got, want := out.String(), "\x1b[H123456789\x1b[K\r\n12345678…\x1b[K\r\nand 2 mo…\x1b[K\x1b[J"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
 }

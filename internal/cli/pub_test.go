@@ -194,12 +194,12 @@ func TestNoBroker(t *testing.T) {
 			t.Errorf("exit code %d, want %d and the hint %q: %s", code, want, hint, stderr)
 		}
 	}
-	f(exitTimeout, "an MQTT server is listening there, or", func(c net.Conn) {
+	f(exitTimeout, "check that an MQTT server is listening there, or", func(c net.Conn) {
 		_, _ = io.Copy(io.Discard, c)
 		_ = c.Close()
 	}, "--connect-timeout", "0.05")
-	f(exitLost, "an MQTT server is listening there without TLS", func(c net.Conn) { _ = c.Close() })
-	f(exitProtocol, "an MQTT server is listening there", func(c net.Conn) {
+	f(exitLost, "check that an MQTT server is listening there without TLS", func(c net.Conn) { _ = c.Close() })
+	f(exitProtocol, "check that an MQTT server is listening there", func(c net.Conn) {
 		_, _ = io.WriteString(c, "SSH-2.0-OpenSSH_9.7\r\n")
 		_, _ = io.Copy(io.Discard, c)
 		_ = c.Close()

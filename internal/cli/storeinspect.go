@@ -116,7 +116,7 @@ func storeDumpCommand(p Process) *cobra.Command {
 		Short: "Dump sessions, queues and retained messages as JSON lines",
 		Long: "Write the contents of the data directory as JSON lines. Each object has a type:\n\n" +
 			"  session   a session: subscriptions, expiry, will, QoS 2 state, size of its queue\n" +
-			"  queued    a message queued for a session, or is in flight to its client\n" +
+			"  queued    a message queued for a session, or in flight to its client\n" +
 			"  retained  a retained message\n" +
 			"  catalog   a stored user, role, token or key, or an audit entry; only with --secrets\n" +
 			"  fault     unreadable data, also reported on standard error; the exit code is then 1\n" +

@@ -207,14 +207,18 @@ func hasLines(got, want string) bool {
 	return slices.EqualFunc(slices.Collect(strings.Lines(got)), slices.Collect(strings.Lines(want)), hasFields)
 }
 
-// hasFields reports whether the JSON object got has the fields of want, with the same values. It may have more.
+// hasFields reports whether the JSON value got has the fields of want, with the same values. Its objects may have more.
 func hasFields(got, want string) bool {
 	var g, w map[string]json.RawMessage
-	if json.Unmarshal([]byte(got), &g) != nil || json.Unmarshal([]byte(want), &w) != nil {
-		return false
+	if json.Unmarshal([]byte(got), &g) == nil && json.Unmarshal([]byte(want), &w) == nil {
+		maps.DeleteFunc(w, func(name string, value json.RawMessage) bool { return hasFields(string(g[name]), string(value)) })
+		return len(w) == 0
 	}
-	maps.DeleteFunc(w, func(name string, value json.RawMessage) bool { return bytes.Equal(g[name], value) })
-	return len(w) == 0
+	var gotList, wantList []json.RawMessage
+	if json.Unmarshal([]byte(got), &gotList) == nil && json.Unmarshal([]byte(want), &wantList) == nil {
+		return slices.EqualFunc(gotList, wantList, func(a, b json.RawMessage) bool { return hasFields(string(a), string(b)) })
+	}
+	return got == want
 }
 
 // TestDataOfLeaf opens the directories of a leaf and its hub. Both were killed with messages for each other.

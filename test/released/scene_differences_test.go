@@ -63,7 +63,7 @@ var intendedDifferences = []difference{
 		guide:   "its `text` now begins with the cause",
 		changes: []string{
 			"why --client backup: [#1].reasons[#1].text was 'it cannot connect from …', " +
-				`is 'wrong user name or password; it cannot connect from ADDRESS, as the user "scripts" (wrong password)'`,
+				`is 'wrong user name or password; … cannot connect from ADDRESS as user "scripts" (wrong password)'`,
 		},
 	},
 	{
@@ -112,6 +112,21 @@ var intendedDifferences = []difference{
 		reason:  "a finding names a value as the web UI does",
 		guide:   "the texts of findings use readable",
 		changes: []string{"… was 'tank is 5, below 10', is 'Tank is 5, below 10'"},
+	},
+	{
+		release: "4f0ab76b",
+		reason:  "the product uses the same terms as its manual",
+		guide:   "Many texts were reworded",
+		changes: []string{
+			"client trouble: [refused].particulars was 'it gave the user name …",
+			"device show …settings.notes[#1] was 'Paste this line …",
+			"device show …settings.notes[#1] was 'In Node-RED …",
+			"why --client backup: [#1].reasons[#1].hint was 'correct the login …",
+			"why --client backup: [#1].reasons[#1].hint was 'check the address …",
+			"why --client backup: [#1].reasons[#1].text was 'wrong user name or password; it cannot connect …",
+			"why --client backup: [#1].reasons[#1].text was 'no client with this identifier …",
+			"why --client tablet --topic garden/gate: [#1].reasons[#1].text was 'its only subscription, …",
+		},
 	},
 }
 

@@ -134,13 +134,13 @@ func TestDoubtfulForwards(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "myelin.yaml")
 	for text, want := range map[string]string{
 		bridge + "except: ['cameras/+']":                        "",
-		bridge + "except: ['cameras/*']":                        ":2: bridge b takes the *",
+		bridge + "except: ['cameras/*']":                        ":2: bridge b treats the *",
 		bridge + "except: a/b, c/d":                             "comma included",
 		bridge + "out: a/b, c/d":                                "comma included",
 		bridge + "except: [“a/b”]":                              "typographic",
 		bridge + "except: ['a/{b}']":                            "braces",
 		"sinks: [{name: s, topics: ['a/{b}'], prometheus: {}}]": "",
-		"sinks: [{name: s, topics: ['{b}/*'], prometheus: {}}]": "sink s takes the *",
+		"sinks: [{name: s, topics: ['{b}/*'], prometheus: {}}]": "sink s treats the *",
 		"history: {topics: ['z/{device}']}":                     "the history treats the braces",
 		"history: {keep: 365d}":                                 "no topics",
 		"history: {topics: [a], keep: 12m}":                     "only 12m",

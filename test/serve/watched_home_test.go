@@ -143,7 +143,7 @@ func (h *home) injectFaults() map[string]string {
 	}
 	return map[string]string{
 		"plug0": "is offline: ", "garage": "is offline: ", "zigbee:leak": "gateway says that it is offline",
-		"plug1": "user name or password", "relay1": "client ID in use by user", "lamp1": "will topic not allowed",
+		"plug1": "user name or password", "relay1": "ID in use by user", "lamp1": "will topic not allowed",
 	}
 }
 

@@ -80,7 +80,7 @@ func handshakeWords(c Cause) (_ Words, ok bool) {
 		w.Usually = "TLS is disabled in the client, or the port is wrong"
 	case NoCommonVersion:
 		w.Seen = "the client has no TLS version in common with the listener"
-		w.Usually = "the client's TLS is older than tls.min_version"
+		w.Usually = "the client supports only TLS versions below tls.min_version"
 	case NoCommonCipher:
 		w.Seen = "the client has no cipher suite, curve or signature algorithm in common with the listener"
 		w.Usually = "an old device that needs an RSA certificate or tls.rsa_key_exchange"

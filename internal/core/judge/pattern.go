@@ -50,7 +50,7 @@ func patternOf(breaks []recent.Ending) cause.Words {
 			Seen: fmt.Sprintf("%s after being connected for %s, with a keep-alive of %.0f s",
 				age.often, about(age.values), breaks[0].KeepAlive.Seconds()),
 			Usually: "the client times out waiting for the ping response because it reads messages too slowly or is blocked; " +
-				"or a proxy misses its ping",
+				"or a proxy does not pass on its ping",
 		}
 	case sameAge && sameIdle && median(age.values) < 2*median(idle.values): // it has never survived so long a silence
 		return cause.Words{Seen: idle.often + " " + idleWords + about(idle.values) + ", and after being connected for " + about(age.values),

@@ -88,7 +88,7 @@ func (l *Link) reportRefusals(all []refusal) (warning fault.Fault) {
 		}
 	}
 	if len(all) > 0 {
-		warning.What = fmt.Sprintf("%s refuses the subscriptions %q (%s), so no messages arrive for them",
+		warning.What = fmt.Sprintf("%s refuses the subscriptions %q (%s), so nothing comes in for them",
 			l.farEnd, filtersOf(all), strings.Join(codes, ", "))
 		warning.Hint = "check its access rules, and its limit for the number of subscriptions; the bridge asks again now and then"
 	}

@@ -52,7 +52,7 @@ func (l *Link) connectUnderOwnName(ctx context.Context, server dial.Target, id s
 		return remote, err
 	}
 	if l.leaf == nil || !l.leaf.DefaultName || id != l.ClientID {
-		l.q.Log.Warn(l.farEnd+" already has a session with this client ID; if another broker uses it, both lose messages",
+		l.q.Log.Warn(l.farEnd+" already has a session with this client identifier; if another broker uses it, both lose messages",
 			"client", id, "hint", ownNameHint)
 		return remote, nil
 	}

@@ -186,7 +186,7 @@ func (l *Link) saveGranted(ctx context.Context) {
 // session still exists.
 func (l *Link) resume(ctx context.Context, remote *line, joined, present bool) (err error) {
 	if joined && !present && !l.CleanSession {
-		l.q.Log.Warn(l.farEnd+" no longer has the session; messages queued there are lost", "client", remote.clientID)
+		l.q.Log.Warn(l.farEnd+" no longer has the session; messages that waited there are lost", "client", remote.clientID)
 	}
 	if e := remote.connack.SessionExpiry; e != nil && *e != math.MaxUint32 && !l.CleanSession {
 		l.q.Log.Warn(l.farEnd+" keeps the session for a limited time", "expiry", time.Duration(*e)*time.Second)

@@ -23,7 +23,7 @@ const (
 	keptSignatures = 16
 )
 
-var errForeignSubscription = errors.New("received a message for a subscription that this leaf did not make")
+var errForeignSubscription = errors.New("a message has come for a subscription that this leaf did not make")
 
 // signer makes the Subscription Identifiers of a Link.
 type signer struct {

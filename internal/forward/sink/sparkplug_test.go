@@ -218,7 +218,7 @@ func TestSamplesFromAnUnsetClockAllStay(t *testing.T) {
 	payload := metrics(2000, metric("t", 0, 1000, 1), metric("t", 0, 2000, 2))
 	got, err := one(t, "topics: ['spBv1.0/#'], "+influxKeys).describe(message(dataTopic, payload))
 	must(t, err)
-	if !strings.Contains(got, " t=1 1767225600000070049\n") || !strings.Contains(got, " t=2 1767225600000070050\n# takes") {
+	if !strings.Contains(got, " t=1 1767225600000070049\n") || !strings.Contains(got, " t=2 1767225600000070050\n# uses") {
 		t.Errorf("got %s, want two consecutive points at the time of arrival, and a remark about that", got)
 	}
 	p := startPlant(t, broker.Options{}, serve(t, nil).URL)

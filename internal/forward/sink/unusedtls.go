@@ -19,7 +19,7 @@ func (c *Config) Warnings() (all fault.Faults) {
 
 // unusedTLS returns an error if the sink has TLS settings, but its URL does not use TLS.
 func (c *Config) unusedTLS(p secret.Place) error {
-	const what = "the URL does not use TLS, but the sink has TLS settings"
+	const what = "the URL does not use TLS, but the sink has settings for it"
 	var address string
 	switch {
 	case c.Kind == "influxdb" && c.InfluxDB.hasTLS():

@@ -62,7 +62,7 @@ func (k Kind) Settings(l Login) Settings {
 	s := Settings{Host: l.host(), Port: l.port(), TLS: !l.Plain}
 	s.Text, s.Notes = k.settings(&l)
 	if hint := k.nameHint(l.User); hint != "" {
-		s.Notes = append(s.Notes, k.Title+" cannot use the name "+l.User+" in all its topics. Add another user: "+hint+".")
+		s.Notes = append(s.Notes, "The name "+l.User+" is not valid in some topics of "+k.Title+". Use another name: "+hint+".")
 	}
 	if l.Plain {
 		s.Notes = append(s.Notes, "This connection is not encrypted: others on the network can read the password.")
@@ -115,7 +115,7 @@ func (l *Login) certificateNotes() (notes []string) {
 		notes = append(notes, "The broker's certificate is not valid for "+l.host()+". Add a name that it covers to tls.names.")
 	case l.NeedsName:
 		notes = append(notes,
-			"The broker has a wildcard certificate. If "+l.host()+" is another machine, add the broker's name to tls.names.")
+			"The broker has a wildcard certificate. If "+l.host()+" does not point to this broker, add its host name to tls.names.")
 	}
 	if l.PrivateCA {
 		notes = append(notes, "The device must trust the CA that signed tls.cert, or tls.cert itself if it is self-signed.")

@@ -25,7 +25,7 @@ func Operations() []Operation {
 			"End the caller's session and its streams. An API token stays valid.", logOut).With(Standalone),
 		Op("open", post, "/session/link", Admin,
 			"Create a login link for the web UI. The link is single-use and "+
-				"expires in 10 minutes. If a token or login requests it, the new login ends when that one does.", openPage).With(Standalone),
+				"expires in 10 minutes. If a token or login requests it, the new login expires with that one.", openPage).With(Standalone),
 		Op("end-logins", del, "/session/all", Admin,
 			"Log out all web UI sessions that were opened with a login link. Tokens stay valid.", endLogins).With(Standalone),
 		Op("stream", get, "/stream", Read,

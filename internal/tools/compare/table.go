@@ -85,7 +85,7 @@ func milliseconds(ms float64) string {
 func Legend(results []*Result) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, `sent, received: bytes above TCP. total: both, and %d bytes of TCP/IP per packet.
-packets: TCP segments, including the close. trips: round trips. conns: connections.
+packets: TCP segments, with the close. trips: round trips. conns: connections.
 median, p99: milliseconds until the receiver has the message.
 again: duplicate messages. wakes: radio wake-ups.
 Wi-Fi, LTE-M, NB-IoT: estimated days with %d mAh.
