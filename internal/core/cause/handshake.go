@@ -71,10 +71,10 @@ func handshakeWords(c Cause) (_ Words, ok bool) {
 		w.Usually = "a health check or a port scan"
 	case SlowHandshake:
 		w.Seen = "the TLS handshake did not complete within limits.connect_timeout"
-		w.Usually = "a slow device, or a network that loses large packets"
+		w.Usually = "a slow device, or a network that drops large packets"
 	case NoConnect:
 		w.Seen = "no CONNECT arrived within limits.connect_timeout"
-		w.Usually = "a weak network, or a program that does not speak MQTT"
+		w.Usually = "an unreliable network, or a program that does not speak MQTT"
 	case NotTLS:
 		w.Seen = "the client sent something other than TLS to a TLS port"
 		w.Usually = "TLS is disabled in the client, or the port is wrong"
@@ -93,7 +93,7 @@ func handshakeWords(c Cause) (_ Words, ok bool) {
 			"or the certificate has expired"
 	case ClientError:
 		w.Seen = `the client disconnected with the TLS alert "internal error"`
-		w.Usually = "the client uses a host name or address that the broker's certificate lacks, or is out of memory"
+		w.Usually = "the client uses a host name or address that is not in the broker's certificate, or it is out of memory"
 	case NoClientCertificate:
 		w.Seen = "the client sent no client certificate, and the listener requires one"
 		w.Usually = "the client has no certificate from a CA in tls.client_ca"

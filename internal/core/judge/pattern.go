@@ -50,7 +50,7 @@ func patternOf(breaks []recent.Ending) cause.Words {
 			Seen: fmt.Sprintf("%s after being connected for %s, with a keep-alive of %.0f s",
 				age.often, about(age.values), breaks[0].KeepAlive.Seconds()),
 			Usually: "the client times out waiting for the ping response because it reads messages too slowly or is blocked; " +
-				"or a proxy does not pass on its ping",
+				"or a proxy does not forward the ping",
 		}
 	case sameAge && sameIdle && median(age.values) < 2*median(idle.values): // it has never survived so long a silence
 		return cause.Words{Seen: idle.often + " " + idleWords + about(idle.values) + ", and after being connected for " + about(age.values),
@@ -93,7 +93,7 @@ func sameMessage(breaks []recent.Ending) (_ cause.Words, ok bool) {
 	}
 	last := found.values[0]
 	flag := "not retained"
-	guess := "that message makes the client restart or fail"
+	guess := "that message causes the client to restart or fail"
 	if last.Retain {
 		flag = "retained"
 		guess = "that message is a command, such as a restart, that is redelivered on every subscribe; clear the retained message"

@@ -112,7 +112,7 @@ func (f *Finding) Particulars() string {
 	case f.Cause.Invalid != "":
 		return "the last invalid message had the topic " + quote(f.Cause.Invalid)
 	case f.Cause.Preceding != "":
-		return "the last recorded message before that had the topic " + quote(f.Cause.Preceding) + " and may have had the wrong length"
+		return "the preceding recorded message had the topic " + quote(f.Cause.Preceding) + " and may have had the wrong length"
 	case f.IsAboutMessages() && f.Topic != "":
 		return "the last topic was " + quote(f.Topic)
 	case f.Trouble == HasAlarm || f.Trouble == MatchesRule:

@@ -17,7 +17,7 @@ import (
 
 // Delivery says whether a client gets the messages of a topic.
 type Delivery struct {
-	Gets    string           `json:"gets" doc:"yes: the last message was sent and no recent loss is known; some: the client misses some messages; no: it receives no messages; unknown: the broker cannot tell."`
+	Gets    string           `json:"gets" doc:"yes: the last message was sent and no recent loss is known; some: the client receives only some messages; no: it receives no messages; unknown: the broker cannot tell."`
 	Reasons []DeliveryReason `json:"reasons" doc:"The reasons, most likely first."`
 }
 

@@ -117,7 +117,7 @@ func endedByBroker(h *clientPast, reason, who string) DeliveryReason {
 			who, atLeast(h.lacksEnds(time.Time{}), times(len(all))), codeAndText(end.Code, end.Text)),
 	}
 	if name := cmp.Or(h.causeOf(end).Invalid, h.causeOf(end).Preceding); name != "" {
-		r.Text += "; it had published to " + quote(name)
+		r.Text += "; the client had published to " + quote(name)
 	}
 	return r
 }
@@ -126,7 +126,7 @@ func endedByBroker(h *clientPast, reason, who string) DeliveryReason {
 func endHint(code packet.Reason) string {
 	switch code {
 	case packet.BadUserNameOrPassword, packet.NotAuthorized, packet.BadAuthenticationMethod:
-		return "fix the client's credentials, or the user on the broker"
+		return "correct the client's credentials, or the user's settings on the broker"
 	case packet.TopicNameInvalid:
 		return "publish to a topic name without + or #; wildcards are only for subscriptions"
 	case packet.PacketTooLarge:
@@ -243,7 +243,7 @@ func otherName(a *broker.Activity, name string) string {
 // session: it is any time at which the session existed. The parameter lost begins the reason's text, and says what the
 // subscriber has lost as a result.
 func (x *inquiry) sessionEnded(existed time.Time, lost string) DeliveryReason {
-	const persist = "connect without clean start (clean session), and in MQTT 5 with a session expiry interval"
+	const persist = "connect without clean start (clean session); in MQTT 5, also set a session expiry interval"
 	last, next := x.subscriber.sessionEnd(existed)
 	r := DeliveryReason{Reason: "session ended"}
 	until := x.now
@@ -253,7 +253,7 @@ func (x *inquiry) sessionEnded(existed time.Time, lost string) DeliveryReason {
 	}
 	switch {
 	case last != nil && last.Expiry == 0:
-		r.Text = "its session ended with its connection, which " + howEnded(last)
+		r.Text = "the session ended with the connection, which " + howEnded(last)
 		r.Last = last.At
 		r.Hint = persist
 		if slices.ContainsFunc(x.subscriber.connections, func(c connection) bool {
@@ -262,15 +262,15 @@ func (x *inquiry) sessionEnded(existed time.Time, lost string) DeliveryReason {
 			r.Hint = "set a session expiry interval: without one, MQTT 5 keeps no session, even without clean start"
 		}
 	case last != nil && last.At.Add(seconds(last.Expiry)).Before(until):
-		r.Text = fmt.Sprintf("its session expired because it was offline for more than %v", seconds(last.Expiry))
+		r.Text = fmt.Sprintf("the session expired because the client was offline for more than %v", seconds(last.Expiry))
 		r.Hint = "use a longer session expiry interval"
 		r.Last = last.At.Add(seconds(last.Expiry))
 	case next != nil && (next.Replaced || (last != nil && next.CleanStart)):
 		r.Reason = "session replaced"
-		r.Text = "it connected from " + host(next.Address) + " with clean start, which discarded its session"
+		r.Text = "the client connected from " + host(next.Address) + " with clean start, which discarded its session"
 		r.Hint = "always connect without clean start (clean session)"
 	default:
-		r.Text = "its session ended, and the broker has no record of why"
+		r.Text = "the session ended, and the broker has no record of why"
 		r.Hint = "search the broker log for the client"
 	}
 	r.Text = lost + ": " + r.Text
@@ -284,7 +284,7 @@ func (x *inquiry) disconnectedBefore() {
 		return
 	}
 	r := endedByBroker(x.subscriber, "disconnected", "the client")
-	r.Text += "; it is online again"
+	r.Text += "; the client is online again"
 	if len(ends) == 1 {
 		x.Add(remark, r)
 		return

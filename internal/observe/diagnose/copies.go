@@ -190,11 +190,11 @@ func (x *inquiry) subscribedAgain(m *broker.Activity) {
 	r := DeliveryReason{
 		Reason: "subscribed again", Count: len(all), Last: last.At,
 		Text: fmt.Sprintf("each SUBSCRIBE redelivers the retained message on %s, and the client has subscribed %s since it was "+
-			"published, last to %s", quote(m.Topic), atLeast(x.subscriber.lacksRequests(m.At), times(len(all))), quote(last.Topic)),
+			"published, most recently to %s", quote(m.Topic), atLeast(x.subscriber.lacksRequests(m.At), times(len(all))), quote(last.Topic)),
 		Hint: "subscribe once per session with a single filter, or with Retain Handling 1 in MQTT 5; publish commands without RETAIN",
 	}
 	if live {
-		r.Text += "; it was also subscribed when the message was published"
+		r.Text += "; the client was also subscribed when the message was published"
 	}
 	x.Add(remark, r)
 }
@@ -288,6 +288,6 @@ func (x *inquiry) howOften(r *DeliveryReason, m *broker.Activity) {
 		r.Count = n
 		r.Hint = ""
 	} else if exact {
-		r.Hint += ". Usual cause if the application shows it twice: two registered callbacks or filters match it"
+		r.Hint += ". Usual cause if the application shows the message twice: two registered callbacks or filters match it"
 	}
 }

@@ -94,7 +94,7 @@ func (x *inquiry) earlierDelivery() {
 		r.Text = "the last message arrived while the client was still online and subscribed"
 		r.Last = m.At
 	case lastIsRetained && asked.At.After(c.begin.At) && x.unhindered(&asked):
-		r.Text = "the topic had its retained message when the client subscribed"
+		r.Text = "the topic already had its retained message when the client subscribed"
 		r.Last = asked.At
 	default:
 		return

@@ -25,7 +25,7 @@ var slips = []struct {
 	text   string
 	remove func(string) string
 }{
-	{"upper and lower case differ", strings.ToLower},
+	{"they differ in letter case", strings.ToLower},
 	{"one of them has a space or an invisible character", func(s string) string {
 		return without(s, func(r rune) bool { return unicode.IsSpace(r) || !unicode.IsPrint(r) })
 	}},
@@ -103,7 +103,7 @@ func distanceOfLevels(filter, name []string) (near int, wrong string) {
 	case near == len(name):
 		return near, "the topic has fewer levels"
 	}
-	wrong = fmt.Sprintf("it has %q where the topic has %q", filter[near], name[near])
+	wrong = fmt.Sprintf("the filter has %q where the topic has %q", filter[near], name[near])
 	f := filter[near:]
 	n := name[near:]
 	nextIsLiteral := len(f) > 1 && f[1] != "#" && f[1] != "+"
@@ -111,7 +111,7 @@ func distanceOfLevels(filter, name []string) (near int, wrong string) {
 	case isTypo(f[0], n[0]) && matches(append([]string{"+"}, f[1:]...), append([]string{"x"}, n[1:]...)):
 		return misspelt, wrong
 	case len(n) > 1 && matches(f, n[1:]) && len(name) > 2:
-		return related, fmt.Sprintf("it lacks the level %q", n[0])
+		return related, fmt.Sprintf("the filter lacks the level %q", n[0])
 	case nextIsLiteral && matches(f[1:], n) && len(filter) > 2:
 		return related, fmt.Sprintf("the topic lacks the level %q", f[0])
 	case slices.Equal(sortedLevels(filter), sortedLevels(name)):

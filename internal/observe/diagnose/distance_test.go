@@ -15,10 +15,10 @@ func TestDistance(t *testing.T) {
 		class        int
 		wrong        string
 	}{
-		{"Home/+", "home/a", misspelt, "upper and lower case differ"},
+		{"Home/+", "home/a", misspelt, "they differ in letter case"},
 		{"/home/a", "home/a", misspelt, "an extra leading or trailing /"},
 		{"home/a/", "home/a", misspelt, "an extra leading or trailing /"},
-		{"/Home/#", "home/a", misspelt, "case differ, and one of them has an extra leading"},
+		{"/Home/#", "home/a", misspelt, "letter case, and one of them has an extra leading"},
 		{"home//a", "home/a", misspelt, "// instead of /"},
 		{"home/a", "home/a\u00a0", misspelt, "a space or an invisible character"},
 		{"\ufeffhome/#", "home/a", misspelt, "a space or an invisible character"},
@@ -27,17 +27,17 @@ func TestDistance(t *testing.T) {
 		{"living_room/+", "living-room/a", misspelt, "- where the other has _"},
 		{"home/*", "home/a", misspelt, "* is not a wildcard"},
 		{"home/sensor#", "home/sensor1", misspelt, "must each fill a whole level"},
-		{"home/kitchn/+", "home/kitchen/a", misspelt, `it has "kitchn" where the topic has "kitchen"`},
-		{"home/sesnor", "home/sensor", misspelt, `it has "sesnor"`},
+		{"home/kitchn/+", "home/kitchen/a", misspelt, `the filter has "kitchn" where the topic has "kitchen"`},
+		{"home/sesnor", "home/sensor", misspelt, `the filter has "sesnor"`},
 		{"#", "$SYS/broker/uptime", related, "do not match topics that begin with $"},
 		{"home/+", "home/a/b", related, "the topic has more levels"},
 		{"home/+/+", "home/a", related, "the topic has fewer levels"},
-		{"plug/STATE", "tele/plug/STATE", related, `it lacks the level "tele"`},
+		{"plug/STATE", "tele/plug/STATE", related, `the filter lacks the level "tele"`},
 		{"tele/plug/STATE", "plug/STATE", related, `the topic lacks the level "tele"`},
 		{"/plug/tele/STATE", "tele/plug/STATE", related, "a different order"},
-		{"home/sensor1", "home/sensor2", 0, `it has "sensor1"`},
-		{"home/door", "home/doom", 0, `it has "door"`},
-		{"garden/a", "home/a", 0, `it has "garden"`},
+		{"home/sensor1", "home/sensor2", 0, `the filter has "sensor1"`},
+		{"home/door", "home/doom", 0, `the filter has "door"`},
+		{"garden/a", "home/a", 0, `the filter has "garden"`},
 	} {
 		if topic.Match(x.filter, x.name) {
 			t.Fatalf("%s matches %s, want a filter that does not match", x.filter, x.name)

@@ -197,7 +197,7 @@ func (x *inquiry) tooEarly(m broker.Activity, n int, subscribed time.Time) Deliv
 		r.Hint = "publish a retained message with a payload"
 	case x.retained == nil:
 		r.Text += "with RETAIN, but it is not retained now"
-		r.Hint = "usual cause: the message expired or was deleted, or the retain settings do not let the broker keep it"
+		r.Hint = "usual cause: the message expired or was deleted, or the retain settings prevent the broker from storing it"
 	case x.subs.allShared():
 		r.Text += "and is retained, but a shared subscription receives no retained messages"
 		r.Hint = "subscribe without $share"
@@ -220,7 +220,7 @@ func (x *inquiry) lossHint(why broker.DropReason) string {
 	case broker.DropExpired:
 		return "usual cause: the publisher sets a short message expiry interval"
 	case broker.DropTooLarge:
-		return "send smaller messages; or raise the Maximum Packet Size of its CONNECT, or limits.memory if the client was offline"
+		return "send smaller messages, or raise the client's Maximum Packet Size; if the client was offline, raise limits.memory"
 	case broker.DropDenied:
 		return "usual cause: the ACL has changed since the client subscribed"
 	case broker.DropSessionEnded:

@@ -97,7 +97,7 @@ func (x *inquiry) invalidMessages() {
 		if len(h.ends(a.At, isEndedByBroker)) > 0 {
 			r := endedByBroker(h, "publisher disconnected", a.ClientID)
 			if len(h.ends(a.At, isEndedByBroker)) > 1 {
-				r.Text += "; earlier, it had published to " + quote(a.Topic)
+				r.Text += "; earlier, the client had published to " + quote(a.Topic)
 			}
 			x.Add(x.verdictOnTrouble(a.At), r)
 		}
@@ -169,7 +169,7 @@ func (x *inquiry) wills() {
 			return
 		}
 		r := DeliveryReason{Reason: "will pending", Text: quote(a.Topic) + " is the will topic of " + a.ClientID + ", which is online"}
-		r.Hint = "without a keep-alive, the broker does not notice that a device is gone; set one"
+		r.Hint = "without a keep-alive, the broker cannot detect that a device is offline; set a keep-alive interval"
 		if a.KeepAlive > 0 {
 			r.Hint = fmt.Sprintf("the broker publishes the will once the client has been silent for %v (1.5 times its keep-alive)",
 				seconds(uint32(a.KeepAlive))*3/2)
@@ -197,7 +197,7 @@ func (x *inquiry) endedWill(c connection, next *broker.Activity) {
 		r.Hint = "use a shorter will delay"
 	case next == nil && due.After(x.now):
 		r.Reason = "will pending"
-		r.Text += " is held by its will delay until " + clock(due)
+		r.Text += " is postponed by its will delay until " + clock(due)
 		r.Hint = "use a shorter will delay"
 	default:
 		return
@@ -243,7 +243,7 @@ func (x *inquiry) explainWill(r *DeliveryReason, m *broker.Activity) {
 		between := a.At.After(old.begin.At) && a.At.Before(m.At)
 		if a.Kind == broker.ClientConnected && a.Topic == m.Topic && between && pastOf(a.ClientID, x.Facts).last().end == nil {
 			r.Text += " and arrived after " + a.ClientID + " had connected with a will for the same topic; that client is still online"
-			r.Hint = "if both are one device, give it a fixed client ID, so that a new connection replaces the old one immediately"
+			r.Hint = "if both clients are the same device, give it a fixed client ID, so that a new connection replaces the old one at once"
 			return
 		}
 	}

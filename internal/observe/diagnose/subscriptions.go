@@ -81,7 +81,7 @@ func (subs *Subscriptions) match(name string) bool {
 
 const (
 	spellAlike     = "make the filter match the topic exactly"
-	subscribeAgain = "; once they allow it, the client must subscribe again"
+	subscribeAgain = "; once they allow the subscription, the client must subscribe again"
 )
 
 // notSubscribed adds a reason that explains why the client has no matching subscription.

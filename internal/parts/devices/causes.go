@@ -15,7 +15,7 @@ import (
 // gateway, by a common outage, or by their probe.
 type DeviceCause struct {
 	Attention string        `json:"attention"`
-	Reason    string        `json:"reason,omitempty" doc:"The reason of the devices' problem, or the condition of their rule. Absent if attention is alert."`
+	Reason    string        `json:"reason,omitempty" doc:"The reason for the devices' problem, or the condition of their rule. Absent if attention is alert."`
 	Title     string        `json:"title,omitempty" doc:"The phrase that follows the device names, such as: cannot connect."`
 	Hazard    string        `json:"hazard,omitempty" doc:"What their detectors report: smoke, gas, carbon monoxide or a leak."`
 	Count     int           `json:"count"`

@@ -135,7 +135,7 @@ func (a *API) watchDetectors(ctx context.Context, r *roster, filter string) (not
 		return "", problem
 	}
 	if left := len(missing) - space; left > 0 {
-		note = phrase.Plural(left, "detector remains", "detectors remain") + " unwatched because too many probes are stored"
+		note = phrase.Plural(left, "detector remains", "detectors remain") + " unwatched because there are too many stored probes"
 	}
 	return note, nil
 }

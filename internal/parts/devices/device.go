@@ -33,7 +33,7 @@ type DeviceDetail struct {
 	Alert     *DeviceAlert `json:"alert,omitempty" doc:"The stored probe that watches only this device."`
 	WatchFor  string       `json:"watch_for,omitempty" doc:"What the device's watch detects, or would detect: offline or silent."`
 	Rules     []DeviceRule `json:"rules,omitempty" doc:"The stored value rules that cover the device, its own rules first."`
-	Gateway   bool         `json:"gateway,omitempty" doc:"The device is a zigbee2mqtt gateway, so watch-device accepts all."`
+	Gateway   bool         `json:"gateway,omitempty" doc:"The device is a zigbee2mqtt gateway, so watch-device accepts the all parameter."`
 	OffersAll bool         `json:"offers_all,omitempty" doc:"The device is a gateway or a discovered detector, so rules for all detectors and batteries apply to it."`
 
 	// The rest is for administrators.

@@ -37,7 +37,7 @@ func (all *removal) run(text string, commands ...string) {
 	commands = slices.DeleteFunc(commands, func(c string) bool { return phrase.Printable(c) != c })
 	commands = commands[:min(len(commands), maxRemovalCommands)]
 	if missing := count - len(commands); missing > 0 {
-		text += " The list omits " + phrase.Count(missing, "command") + " because it is too long or names are unprintable."
+		text += " The list omits " + phrase.Count(missing, "command") + " because it is too long or some names are unprintable."
 	}
 	*all = append(*all, RemovalStep{text, commands})
 }
@@ -61,7 +61,7 @@ func (a *API) removalOf(d *DeviceDetail, r *roster, e *entry) (all removal) {
 		all.say("Turn the device off, or it will reappear.")
 	}
 	if g := e.asGateway(); g.isZigbee() {
-		all.run("Delete its device list.", clearCommand(g.zigbeeBase+zigbee.ListTopic))
+		all.run("Delete the gateway's device list.", clearCommand(g.zigbeeBase+zigbee.ListTopic))
 	}
 	var discovery []string
 	for _, x := range removed {
@@ -77,7 +77,7 @@ func (a *API) removalOf(d *DeviceDetail, r *roster, e *entry) (all removal) {
 		return all
 	}
 	if e.source == fromProbe && e.probe != nil && !e.probe.isWatch() {
-		all.run("Make the probe forget it.", ctlCommand("probe forget --device "+phrase.ShellWord(e.name), e.probe.Probe))
+		all.run("Remove the device from the probe's list.", ctlCommand("probe forget --device "+phrase.ShellWord(e.name), e.probe.Probe))
 	}
 	if e.session {
 		all.run("End its session and delete its queued messages.", ctlCommand("client remove --disconnect", e.ID))

@@ -16,7 +16,7 @@ import (
 type DeviceRule struct {
 	Probe    string   `json:"probe"`
 	Text     string   `json:"text" doc:"The rule's condition, such as: Temperature is above -15 for 10 min."`
-	Value    string   `json:"value,omitempty" doc:"The name of the device's value. Absent with all."`
+	Value    string   `json:"value,omitempty" doc:"The name of the device's value. Absent if all is set."`
 	Above    *float64 `json:"above,omitempty"`
 	Below    *float64 `json:"below,omitempty"`
 	Is       string   `json:"is,omitempty"`

@@ -155,7 +155,7 @@ func (a *API) reports(ctx context.Context, s *api.Server) (all []nodeReport, inc
 }
 
 func noAnswerFrom(nodes ...string) string {
-	return "no response from " + strings.Join(nodes, ", ") + ", so device problems there may be missing"
+	return "no response from " + strings.Join(nodes, ", ") + ", so problems with devices connected there may not be listed"
 }
 
 func (a *API) askNode(ctx context.Context, s *api.Server, name string, n *otherNode) (_ nodeReport, failed bool) {

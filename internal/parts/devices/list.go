@@ -17,7 +17,7 @@ import (
 
 type listIn struct {
 	Match  string `query:"match" doc:"Only devices with this text in their name, client ID, user, address, role or an attribute such as site=north, ignoring case."`
-	Show   string `query:"show" def:"all" enum:"all,attention,online,offline" doc:"Only devices that need attention, are online or heard, or are neither."`
+	Show   string `query:"show" def:"all" enum:"all,attention,online,offline" doc:"Which devices to list. Heard devices count as online, and all devices that are not online count as offline."`
 	Sort   string `query:"sort" def:"problems" enum:"problems,name,last_seen,waiting,messages" doc:"Sort order. Times and numbers are sorted in descending order. With last_seen, online devices come first, ordered by their last message."`
 	Parent string `query:"parent" doc:"Only the clients of this user, or the devices behind this gateway."`
 	Role   string `query:"role" doc:"Only devices with this role. Requires the admin role."`
@@ -27,7 +27,7 @@ type listIn struct {
 	Flat   bool   `query:"flat" doc:"List each device separately. Otherwise, unless devices are selected, up to three children follow their parent. With problems first, a device that needs attention or is dormant is listed separately."`
 	Values bool   `query:"values" doc:"Add the latest values and the last 24 hours of each device. This reads the history."`
 	Limit  int    `query:"limit" def:"50" doc:"Maximum number of rows, 1 to 1000."`
-	Offset int    `query:"offset" doc:"Number of rows to skip. A cursor replaces it."`
+	Offset int    `query:"offset" doc:"Number of rows to skip. Ignored if cursor is set."`
 	Cursor string `query:"cursor" doc:"Start of the page: the value of next in the previous page."`
 }
 
@@ -46,7 +46,7 @@ type DeviceList struct {
 	Total  int          `json:"total" doc:"Number of rows on all pages, excluding children that follow their parents."`
 	Counts DeviceCounts `json:"counts" doc:"Counts of the selected devices, regardless of show."`
 	summary
-	Unguarded  []UnguardedGateway  `json:"unguarded,omitempty" doc:"The gateways whose detectors have no rule, or that lack a watch on themselves or on a detector. Only for administrators."`
+	Unguarded  []UnguardedGateway  `json:"unguarded,omitempty" doc:"Gateways whose detectors have no rule, or where the gateway or one of its detectors is not watched. Only for administrators."`
 	Unwatched  []UnwatchedDetector `json:"unwatched,omitempty" doc:"The detectors with a rule whose failure would raise no alert, even after watching all detectors again; at most 100. Only for administrators."`
 	Incomplete string              `json:"incomplete,omitempty" doc:"Why the result may be incomplete."`
 }

@@ -10,7 +10,7 @@ import (
 type DeviceLine struct {
 	From   time.Time   `json:"from"`
 	To     time.Time   `json:"to"`
-	Online float64     `json:"online_percent" doc:"Percentage online, of the time with a known state."`
+	Online float64     `json:"online_percent" doc:"Percentage of time online, excluding periods when the state is unknown."`
 	Gaps   []DeviceGap `json:"gaps" doc:"In chronological order. If there are very many gaps, nearby gaps are merged."`
 }
 

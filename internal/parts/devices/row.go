@@ -28,12 +28,12 @@ type DeviceRow struct {
 	Kind      string `json:"kind,omitempty" wide:"1"`
 	KindTitle string `json:"kind_title,omitempty" show:"json"`
 	Model     string `json:"model,omitempty" show:"json" doc:"Vendor and model, if given in the discovery message or the zigbee2mqtt device list."`
-	Role      string `json:"role,omitempty" doc:"The first role of its user."`
+	Role      string `json:"role,omitempty" doc:"The first role of the device's user."`
 	User      string `json:"user,omitempty" wide:"1"`
 	ClientID  string `json:"client_id,omitempty" wide:"1" doc:"Client ID of the last connection."`
 	Address   string `json:"address,omitempty" doc:"Address of the last connection."`
 
-	Parent         string `json:"parent,omitempty" wide:"1" doc:"The id of the user that it shares with others, or of its gateway."`
+	Parent         string `json:"parent,omitempty" wide:"1" doc:"The id of the device's gateway, or of the user that it shares with other devices."`
 	ParentName     string `json:"parent_name,omitempty" show:"json"`
 	Group          bool   `json:"group,omitempty" wide:"1" doc:"This is a user with several clients. The clients count as devices; the user does not."`
 	Children       int    `json:"children,omitempty" wide:"1"`
@@ -43,14 +43,14 @@ type DeviceRow struct {
 	Bell  bool   `json:"bell,omitempty" wide:"1" doc:"A probe watches the device."`
 	Probe string `json:"probe,omitempty" wide:"1"`
 	Limit int64  `json:"limit,omitempty" unit:"seconds" wide:"1" doc:"How long the probe allows the device to be silent or offline, in seconds."`
-	Usual int64  `json:"usual_period,omitempty" unit:"seconds" wide:"1" doc:"The usual time between its messages in seconds, if known."`
+	Usual int64  `json:"usual_period,omitempty" unit:"seconds" wide:"1" doc:"The usual time between the device's messages in seconds, if known."`
 	Topic string `json:"topic,omitempty" wide:"1" doc:"The topic on which zigbee2mqtt publishes the device's messages, or on which the probe hears it."`
 
 	Waiting  int    `json:"waiting,omitempty" doc:"Number of queued messages."`
 	Messages uint64 `json:"messages,omitempty" wide:"1" doc:"Messages published since the device connected. In a cluster, this is known for the 1000 busiest clients of each node."`
 
-	Latest []DeviceValue `json:"latest,omitempty" below:"1" doc:"Up to three of its latest values, if values is set."`
-	Day    *DeviceLine   `json:"day,omitempty" show:"json" doc:"The device's last 24 hours, if values is set and the history has its connections."`
+	Latest []DeviceValue `json:"latest,omitempty" below:"1" doc:"Up to three of the device's latest values, if values is set."`
+	Day    *DeviceLine   `json:"day,omitempty" show:"json" doc:"The device's last 24 hours, if values is set and the history has a record of its connections."`
 }
 
 // InWords returns the row that a terminal shows.

@@ -184,7 +184,7 @@ func coverDeclared(p *monitorpart.ProbeParams, v *DeviceSeries) error {
 			return nil
 		}
 	}
-	return api.BadRequest("is: "+fault.Quote(v.Name)+" is either on or off", "it is "+v.Value+" now")
+	return api.BadRequest("is: "+fault.Quote(v.Name)+" is either on or off", "the current value is "+v.Value)
 }
 
 // findValue returns the value of a device that has the given name, path, or field of its quantity.
@@ -216,12 +216,12 @@ func checkCondition(v DeviceSeries, in *watchIn) error {
 		return slices.Contains([]string{"true", "false", "on", "off"}, strings.ToLower(text))
 	}
 	if v.Numeric && slices.Contains([]string{"low", "high", probe.IsLowBattery}, strings.ToLower(in.Is)) {
-		return api.BadRequest("is: "+fault.Quote(v.Name)+" is a number", "it is "+v.Value+" now; use below or above")
+		return api.BadRequest("is: "+fault.Quote(v.Name)+" is a number", "the current value is "+v.Value+"; use below or above")
 	}
 	if !isTruth(v.Value) {
 		return nil
 	}
-	hint := "it is " + v.Value + " now"
+	hint := "the current value is " + v.Value
 	if v.Meaning != "" {
 		hint += ", which means " + v.Meaning
 	}

@@ -22,7 +22,7 @@ type summary struct {
 
 	Dormant DeviceCounts `json:"dormant,omitzero" doc:"The dormant devices of the whole list."`
 
-	Findings  int        `json:"findings,omitempty" doc:"Number of findings that trouble lists, including findings that need no attention but excluding health checks."`
+	Findings  int        `json:"findings,omitempty" doc:"Number of findings listed by the trouble operation, including findings that need no attention but excluding health checks."`
 	Strangers []Stranger `json:"strangers,omitempty" doc:"Clients that were refused in the last hour and are not listed as devices; at most 100."`
 }
 

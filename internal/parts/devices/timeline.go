@@ -29,7 +29,7 @@ type DeviceTimeline struct {
 	From       time.Time      `json:"from"`
 	To         time.Time      `json:"to"`
 	History    bool           `json:"history" doc:"The broker keeps a history. Otherwise only retained messages and messages since the last request are available."`
-	Line       *DeviceLine    `json:"line,omitempty" doc:"Absent if the history does not have its connections."`
+	Line       *DeviceLine    `json:"line,omitempty" doc:"Absent if the history has no record of the device's connections."`
 	Values     []DeviceSeries `json:"values" doc:"At most six, unless all is set. Alarms come first."`
 	Total      int            `json:"total" doc:"Total number of values."`
 	Incomplete string         `json:"incomplete,omitempty" doc:"Why the result may be incomplete."`
@@ -163,7 +163,7 @@ func (t DeviceTimeline) Text() string {
 		fmt.Fprintf(&text, "\n--all shows all %d values\n", t.Total)
 	}
 	if t.Line != nil {
-		fmt.Fprintf(&text, "\nonline for %v %% of the time with a known state\n", t.Line.Online)
+		fmt.Fprintf(&text, "\nonline for %v %% of the time for which the state is known\n", t.Line.Online)
 		for _, g := range t.Line.Gaps {
 			state := "offline"
 			if g.Unknown {

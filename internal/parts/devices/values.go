@@ -31,7 +31,7 @@ type DeviceValue struct {
 	Key    string `json:"key,omitempty" show:"json" doc:"Identifies a discovered value. A rule with this as its field compares the result of the template."`
 
 	Label   string `json:"label" show:"json" doc:"A readable form of the name, as the web UI shows it. Rules do not accept it."`
-	Unit    string `json:"unit,omitempty" show:"json" doc:"Present only if a discovery message, the payload or the zigbee2mqtt device list specifies it, or if it is fixed in Tasmota or Shelly."`
+	Unit    string `json:"unit,omitempty" show:"json" doc:"Present only if a discovery message, the payload or the zigbee2mqtt device list specifies it, or if Tasmota or Shelly always uses the same unit."`
 	Meaning string `json:"meaning,omitempty" show:"json" doc:"What the value stands for, such as closed for true."`
 	Low     bool   `json:"low,omitempty" show:"json" doc:"The value indicates a low battery."`
 	Alarm   bool   `json:"alarm,omitempty" show:"json" doc:"The value indicates smoke, gas, carbon monoxide or a leak."`
@@ -85,7 +85,7 @@ type DeviceSeries struct {
 	Max     *float64    `json:"max,omitempty"`
 	Points  [][]float64 `json:"points,omitempty" show:"json" doc:"For a number: up to about 500 pairs of Unix milliseconds and the value, in order, including peaks."`
 	Changes []int64     `json:"changes,omitempty" show:"json" doc:"For text: up to about 300 times at which it changed, in Unix milliseconds."`
-	Usual   int64       `json:"usual_period,omitempty" show:"json" doc:"The time between its updates in seconds, if they are regular. Absent behind zigbee2mqtt, which repeats old values."`
+	Usual   int64       `json:"usual_period,omitempty" show:"json" doc:"Seconds between updates of the value, if they are regular. Absent behind zigbee2mqtt, which repeats old values."`
 
 	entity     *declared.Entity // nil unless it is declared
 	updates    []time.Time      // the latest, newest first

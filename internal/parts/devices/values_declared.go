@@ -34,7 +34,7 @@ func (a *API) shownValues(some ...*subject) []shown {
 			all[i].incomplete = ""
 		}
 		if x.declarations.IsIncomplete(current.Sender{Client: x.ID, User: x.User}) {
-			all[i].incomplete = "the device's discovery messages fill the memory available for them, so devices and values may be missing"
+			all[i].incomplete = "the device's discovery messages have reached their memory limit, so devices and values may be missing"
 		}
 	}
 	return all

@@ -54,7 +54,7 @@ var ownQuestions = []question{
 	},
 	{
 		name: "invalid topic that the owner does not know", play: publishToWildcard, ask: whyIn{Client: "pub"},
-		gets: "no", reason: "disconnected", fact: `it had published to "a/`,
+		gets: "no", reason: "disconnected", fact: `the client had published to "a/`,
 	},
 	{
 		name: "unknown publisher", play: publishToWildcard, ask: whyIn{Client: "sub", Topic: "a/b", Publisher: "other"},

@@ -44,7 +44,7 @@ func (a *API) tapStream(
 	ctx context.Context, period time.Duration, asJSON bool, write func(context.Context, io.Writer),
 ) (api.Stream, error) {
 	if period <= 0 || period > maxTapPeriod {
-		return api.Stream{}, api.BadRequest("period: must be greater than 0 and at most 1h", "start another one later")
+		return api.Stream{}, api.BadRequest("period: must be greater than 0 and at most 1h", "to continue for longer, run the command again")
 	}
 	if a.taps.Add(1) > maxTaps {
 		a.taps.Add(-1)
@@ -123,7 +123,7 @@ func writePackets(ctx context.Context, w io.Writer, b *broker.Broker, in *tapIn,
 	var o wire.Options
 	var exporter *inspect.Exporter
 	write := (&inspect.Printer{To: w, Fields: in.Fields}).Packet
-	missedFormat := "%d packets are missing here: there were too many\n"
+	missedFormat := "%d packets were skipped here: there were too many\n"
 	if in.JSON {
 		write = (&inspect.JSON{To: w, Fields: in.Fields}).Packet
 		missedFormat = `{"kind":"missed","packets":%d}` + "\n"
@@ -205,7 +205,7 @@ func (a *API) trace(ctx context.Context, s *api.Server, in *traceIn) (api.Stream
 			if in.JSON {
 				text = st.JSON()
 			} else if missed > 0 {
-				text = fmt.Sprintf("%d steps are missing here: there were too many\n", missed) + text
+				text = fmt.Sprintf("%d steps were skipped here: there were too many\n", missed) + text
 			}
 			return writeText(w, text)
 		})

@@ -15,7 +15,7 @@ type TopicField struct {
 	Topic  string       `json:"topic"`
 	Field  string       `json:"field" doc:"Path of the number in a JSON or CBOR payload, such as a.b.0. Empty: the payload is a number."`
 	Value  float64      `json:"value" doc:"The last value."`
-	Points []TopicPoint `json:"points" doc:"Oldest first, at most 1024. With more messages, each point represents several." show:"json"`
+	Points []TopicPoint `json:"points" doc:"Oldest first, at most 1024. If there are more messages, each point represents several." show:"json"`
 }
 
 // TopicPoint is a sample of a TopicField. It may summarize several values that arrived close together.

@@ -71,7 +71,7 @@ type topicsIn struct {
 
 func (a *API) topics(ctx context.Context, s *api.Server, in *topicsIn) (list TopicList, err error) {
 	if in.Payload < 0 || in.Payload > traffic.MaxValue {
-		return list, api.BadRequest("payload: must be 0 to 1024", "retained shows whole payloads")
+		return list, api.BadRequest("payload: must be 0 to 1024", "the retained command shows complete payloads")
 	}
 	from, err := api.ParseCursor[api.ListCursor](in.Cursor)
 	if err != nil {

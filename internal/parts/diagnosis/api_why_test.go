@@ -102,8 +102,8 @@ func TestWhy(t *testing.T) {
 	publish(pub, packet.Message{Topic: "home/a"})
 	await("one", "home/a", "delivered")
 	ask("one", "home/a", "yes", "delivered", "subscribed")
-	if d := ask("one", "home/b", "no", "similar topic"); !strings.Contains(d.Reasons[0].Text, "upper and lower case differ") {
-		t.Errorf("got %+v, want the first reason to mention upper and lower case", d)
+	if d := ask("one", "home/b", "no", "similar topic"); !strings.Contains(d.Reasons[0].Text, "they differ in letter case") {
+		t.Errorf("got %+v, want the first reason to mention letter case", d)
 	}
 	if d := ask("one", "secret", "no", "not permitted"); !strings.HasSuffix(d.Reasons[0].Text, ": r:1") {
 		t.Errorf("the rule is missing: %+v", d)

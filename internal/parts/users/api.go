@@ -54,7 +54,7 @@ func (a *API) operations() []api.Operation {
 			"Remove a user along with its connections, sessions, queues and wills. "+
 				"No certificate, token or service can use its name until it is added again.", removeUser),
 		editorOp(a, "seen", get, "/access/seen",
-			"Show when a stored user last connected to this node, even if it is now offline. Only recent users are known.", seen),
+			"Show when a stored user last connected to this node, even if it is now offline. Only recent connections are recorded.", seen),
 		editorOp(a, "user-kinds", get, "/access/kinds", "List the device kinds that have predefined settings and ACL rules.", kinds),
 		editorOp(a, "role-list", get, "/access/roles", "List the stored roles with their rules.", roles),
 		editorOp(a, "role-set", post, "/access/roles/{role}",
@@ -89,8 +89,8 @@ func editorOp[In, Out any](a *API, name, method, path, doc string, f func(contex
 		if a.Accounts == nil {
 			return out, api.Problem{
 				Status: http.StatusConflict, Detail: "this broker does not store users, roles or tokens",
-				Hint: "start a new one with `myelin serve --init`, or set `identity.enabled: true` and restart it; " +
-					"see docs/tasks/users.md first, because it then denies what no rule allows",
+				Hint: "start a new broker with `myelin serve --init`, or set `identity.enabled: true` and restart this one; " +
+					"see docs/tasks/users.md first, because the broker then denies anything that no rule allows",
 			}
 		}
 		out, err = f(ctx, editor{a.Accounts, s, a.Reach, ActorOf(api.SenderOf(ctx))}, in)

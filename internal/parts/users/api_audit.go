@@ -42,7 +42,7 @@ func (a *API) downloaded(ctx context.Context, who api.Sender, file string) error
 func audit(_ context.Context, e editor, in *auditIn) (page api.Page[AuditEntry], err error) {
 	before, err := strconv.ParseUint(cmp.Or(in.Cursor, "0"), 10, 64)
 	if err != nil {
-		return page, api.BadRequest("cursor: it is not from this list", "use the value of next from the previous page")
+		return page, api.BadRequest("cursor: does not belong to this list", "use the value of next from the previous page")
 	}
 	err = e.Audit(before, func(x accounts.Entry) bool {
 		if len(page.Items) >= in.Limit {

@@ -88,7 +88,7 @@ func (e editor) login(name, password string) (DeviceLogin, error) {
 		Notes: append([]string{}, s.Notes...),
 	}
 	if len(u.Roles) == 0 {
-		answer.Notes = append(answer.Notes, "The user has no role yet, so it may only do what the ACL file allows.")
+		answer.Notes = append(answer.Notes, "The user has no role yet, so only the ACL file can grant it access.")
 	}
 	if strings.ContainsAny(name, "+#/") {
 		answer.Notes = append(answer.Notes, "A name containing +, # or / is not a valid topic level, so rules with %u grant no access. "+

@@ -48,7 +48,7 @@ type RoleChange struct {
 	Stored   bool                `json:"stored" doc:"False after a dry run."`
 	Ending   int                 `json:"ending" doc:"Number of subscriptions removed, including those of offline clients."`
 	Waiting  int                 `json:"waiting" doc:"Messages queued for the affected sessions. Messages for a removed subscription are not delivered."`
-	Some     []EndedSubscription `json:"subscriptions" doc:"The first 100 of them."`
+	Some     []EndedSubscription `json:"subscriptions" doc:"The first 100 removed subscriptions."`
 	Warnings []string            `json:"warnings,omitempty" doc:"Denials that probably match nothing."`
 }
 

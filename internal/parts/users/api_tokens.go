@@ -70,7 +70,7 @@ func (e editor) notInTokenFile(name string) error {
 	}
 	return api.Problem{
 		Status: http.StatusConflict, Detail: fmt.Sprintf("the token %q belongs to %s", name, file),
-		Hint: "`myelin ctl token remove` on the broker's machine removes it there",
+		Hint: "`myelin ctl token remove` on the broker's host removes it from that file",
 	}
 }
 

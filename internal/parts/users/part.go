@@ -51,7 +51,7 @@ func check(c config.Config, _ []string, _ *slog.Logger) error {
 	case !c.StoredUsers && c.UsesMethod(auth.Identity):
 		return fault.New("authentication: method identity needs identity.enabled", "set `enabled: true` in the identity section")
 	case c.StoredUsers && c.Durability == "memory":
-		return fault.New("identity.enabled: with `durability: memory` the users would be lost at each stop", "use fsync or async")
+		return fault.New("identity.enabled: with `durability: memory` the users would be lost on every restart", "use fsync or async")
 	}
 	return nil
 }

@@ -92,7 +92,7 @@ func (f *importFile) count(x *item) {
 	f.chosen++
 	if f.chosen == maxChosen+1 {
 		f.faults = append(f.faults, atLine(x.line, "there are too many passwords to hash",
-			fmt.Sprintf("import at most %d at a time, or their hashes", maxChosen)))
+			fmt.Sprintf("import at most %d at a time, or import password hashes instead", maxChosen)))
 	}
 }
 
@@ -100,7 +100,7 @@ func (f *importFile) count(x *item) {
 func (f *importFile) check() error {
 	switch {
 	case f.users+len(f.roles)+len(f.faults) == 0:
-		return refuse(ErrInvalid, "is it the right file?", "the file has no users and no roles")
+		return refuse(ErrInvalid, "check that this is the right file", "the file has no users and no roles")
 	case f.lacksMethod:
 		return refuse(ErrInvalid, hashHint, "%w", errNoMethod)
 	case f.method.name != "" && f.sums+len(f.faults) == 0:
@@ -247,7 +247,7 @@ func (m *importer) take(x *item) (err error) {
 		existed = m.Role(x.name) != nil
 	}
 	if first, twice := m.seen[key]; twice {
-		return fmt.Errorf("%s is also in line %d", fault.Quote(x.name), first)
+		return fmt.Errorf("%s also appears on line %d", fault.Quote(x.name), first)
 	}
 	m.seen[key] = x.line
 	if m.revives(x) {
@@ -284,12 +284,12 @@ func (m *importer) revives(x *item) bool {
 }
 
 const leftOutHint = "removed users were skipped; to restore one, run `myelin ctl user add NAME` and repeat the import; " +
-	"for many, first import a CSV file with only the column user"
+	"to restore many, first import a CSV file with only a user column"
 
-const needTLSHint = "new users can connect only with TLS; for a device without it, run `myelin ctl user set NAME --plain`; " +
-	"for many, import a CSV file with the columns user and plain"
+const needTLSHint = "new users can connect only with TLS; for a device without TLS, run `myelin ctl user set NAME --plain`; " +
+	"for many devices, import a CSV file with the columns user and plain"
 
-const recasedHint = "the column headers contain capitals, so attribute names were changed to lower case; " +
+const recasedHint = "the column headers contain capital letters, so attribute names were changed to lower case; " +
 	"a header that begins with attribute. in lower case keeps its spelling"
 
 // warn adds a warning once.

@@ -47,7 +47,7 @@ func (m *importer) reportChanges(old, u *identity.User) {
 func (m *importer) reportLimitedSuperuser(x *item, u *identity.User) {
 	if x.isSuperuser() && !slices.Contains(u.Roles, superuserKind) {
 		m.report("%q is a superuser in the file, but already exists and does not get the role app", u.Name)
-		m.warn("to give an existing user all topics, run `myelin ctl user set NAME --role app`")
+		m.warn("to give an existing user access to all topics, run `myelin ctl user set NAME --role app`")
 	}
 }
 

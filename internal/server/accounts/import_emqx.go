@@ -44,7 +44,7 @@ func parseHashMethod(name string) (m hashMethod, err error) {
 	return m, nil
 }
 
-var errNoMethod = errors.New("the file does not say how its hashes were made")
+var errNoMethod = errors.New("the file does not specify the hash algorithm")
 
 // convert turns the sum and the salt of an item into its hash or its password.
 func (m hashMethod) convert(x *item) error {
@@ -151,7 +151,7 @@ func readEntry(d *json.Decoder, first json.Token) (titles, row []string, _ error
 		key, _ := d.Token()
 		value, _ := d.Token()
 		if _, isNested := value.(json.Delim); isNested {
-			return nil, nil, fmt.Errorf("%s has a list or an object", fault.Quote(fmt.Sprint(key)))
+			return nil, nil, fmt.Errorf("%s must not be a list or an object", fault.Quote(fmt.Sprint(key)))
 		}
 		titles = append(titles, fmt.Sprint(key))
 		row = append(row, fmt.Sprint(cmp.Or[any](value, "")))

@@ -52,7 +52,7 @@ func TestABadRowOfEMQXStopsTheImport(t *testing.T) {
 	}
 	const good = "user_id,password_hash,salt,is_superuser\na,SUM,5f1c,true\n"
 	f("", "user_id,password,namespace\na,b,north", `2: the user is in the namespace "north"`)
-	f("", good, "does not say how")
+	f("", good, "does not specify the hash algorithm")
 	f("sha256", good, "salt position")
 	f("md5:suffix", good, "2: the hash has 64 characters")
 	f("bcrypt", good, "2: password_hash is not a bcrypt hash")

@@ -80,7 +80,7 @@ func parseExported(text []byte) (item, error) {
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&l); err != nil {
-		return item{}, fmt.Errorf("expected one user or role in each line, as `myelin ctl user export` writes them: %w", err)
+		return item{}, fmt.Errorf("expected one user or role per line, as `myelin ctl user export` writes them: %w", err)
 	}
 	switch {
 	case d.InputOffset() < int64(len(text)):
@@ -88,7 +88,7 @@ func parseExported(text []byte) (item, error) {
 	case l.Role != "" && l.User == "" && l.Rules != nil:
 		return item{name: l.Role, rules: l.Rules}, nil
 	case l.User == "" || l.Role != "" || l.Rules != nil:
-		return item{}, errors.New("expected either user, or role with rules; a user has a list roles")
+		return item{}, errors.New("expected either user, or role with rules; a user's roles go in the roles list")
 	}
 	x := item{name: l.User, whole: true, kind: l.Kind, hash: l.Hash, oldHash: l.OldHash}
 	x.Fields = Fields{Roles: l.Roles, Methods: l.Methods, ClientID: new(l.ClientID), Plain: new(l.Plain), Disabled: new(l.Disabled)}
@@ -203,13 +203,13 @@ func parseTitles(row []string) (columns []column, err error) {
 			return nil, fmt.Errorf("column %d has an unknown header", len(columns)+1) // it may be a password
 		}
 		if c != "" && c != "notes" && has[c] {
-			return nil, fmt.Errorf("there are two columns %s", fault.Quote(title))
+			return nil, fmt.Errorf("there are two columns named %s", fault.Quote(title))
 		}
 		has[c] = true
 		columns = append(columns, column{title, c})
 	}
 	if !has["user"] {
-		return nil, errors.New("there is no column user")
+		return nil, errors.New("there is no user column")
 	}
 	return columns, nil
 }
@@ -248,11 +248,11 @@ func (x *item) setCell(c column, number int, raw string) (err error) {
 		return fmt.Errorf("the user is in the namespace %s, but Myelin has no namespaces; clear the cell, and use roles instead",
 			fault.Quote(cell))
 	case c.name == "user" && cell == "":
-		return errors.New("the column user is empty")
+		return errors.New("the user column is empty")
 	case (c.name == "password" || c.name == "salt") && raw != cell:
 		return fmt.Errorf("the %s begins or ends with a space", c.name)
 	case strings.Contains(cell, "E+") && roundedNumber.MatchString(cell):
-		return fmt.Errorf("a spreadsheet has rounded the number in the column %s; open the original with that column as text", c.title)
+		return fmt.Errorf("a spreadsheet has rounded the number in column %s; open the original with that column formatted as text", c.title)
 	}
 	switch c.name {
 	case "", "namespace":

@@ -32,7 +32,7 @@ func (d *draft) saveRole(name string, rules []acl.Rule) error {
 	if r := (&identity.Role{Name: name, Rules: text}); old != nil && old.Rules != text && strings.Contains(text, "%u/") {
 		for u := range d.allUsers {
 			if slices.Contains(u.Roles, name) && reachesOthers(u.Name, r) {
-				return refuse(ErrConflict, "take the role from the user first", "the user %q could access other devices' topics", u.Name)
+				return refuse(ErrConflict, "remove the role from the user first", "the user %q could access other devices' topics", u.Name)
 			}
 		}
 	}

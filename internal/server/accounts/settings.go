@@ -112,7 +112,7 @@ func (l *Login) needsCAFile() bool { return l.ownCA() || (!l.Plain && l.PrivateC
 func (l *Login) certificateNotes() (notes []string) {
 	switch {
 	case len(l.TLSHosts) == 0:
-		notes = append(notes, "The broker's certificate is not valid for "+l.host()+". Add a name that it covers to tls.names.")
+		notes = append(notes, "The broker's certificate is not valid for "+l.host()+". Add a host name that it covers to tls.names.")
 	case l.NeedsName:
 		notes = append(notes,
 			"The broker has a wildcard certificate. If "+l.host()+" does not point to this broker, add its host name to tls.names.")
@@ -151,7 +151,7 @@ func tasmota(l *Login) (text string, notes []string) {
 	if key, ok := l.Key.(*rsa.PublicKey); ok {
 		text += fmt.Sprintf("; SetOption132 1; MqttFingerprint1 % X", tasmotaFingerprint(key))
 	} else if l.ownCA() {
-		notes = append(notes, "Tasmota can only trust this broker if its key is RSA.")
+		notes = append(notes, "Tasmota can trust this broker only if its certificate has an RSA key.")
 	}
 	return text + "\n", append(notes, "Most Tasmota plugs do not support TLS. Add them with --plain.")
 }

@@ -101,7 +101,7 @@ func (s *Shelf[T]) Put(ctx context.Context, by Actor, name string, item T, repla
 	value, err := json.Marshal(item)
 	old, count := s.find(name)
 	maxBytes := cmp.Or(s.MaxBytes, maxShelved)
-	toFile := "write it into the " + s.Owner + "'s file"
+	toFile := "define it in the " + s.Owner + "'s configuration file"
 	switch {
 	case err != nil:
 		return err
@@ -119,7 +119,7 @@ func (s *Shelf[T]) Put(ctx context.Context, by Actor, name string, item T, repla
 func (s *Shelf[T]) Remove(ctx context.Context, by Actor, name string) error {
 	old, _ := s.find(name)
 	if old.version == 0 {
-		hint := "if it is in the " + s.Owner + "'s file, remove it there"
+		hint := "if it is in the " + s.Owner + "'s configuration file, remove it there"
 		return refuse(ErrNotFound, hint, "there is no stored %s %s", s.Kind, fault.Quote(name))
 	}
 	return s.write(ctx, by, name, old, nil, "")

@@ -59,7 +59,7 @@ func (d *draft) checkScope(s *identity.Scope) error {
 	}
 	for _, pattern := range s.Users {
 		if identity.CheckUserName(pattern) != nil {
-			return refuse(ErrInvalid, "write the name of a user, with * for any text", "%s matches no user", fault.Quote(pattern))
+			return refuse(ErrInvalid, "specify a user name, in which * matches any text", "%s matches no user", fault.Quote(pattern))
 		}
 	}
 	for _, role := range s.Grants {

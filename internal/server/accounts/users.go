@@ -62,12 +62,12 @@ func (d *draft) saveUser(old, u *identity.User) error {
 		return err
 	}
 	if file := d.s.fileOfUser(u.Name); file != "" && old == nil && !auth.IsOfFile(u) {
-		return refuse(ErrConflict, "remove it there first; `myelin ctl user set` gives stored roles to a user of a password file",
+		return refuse(ErrConflict, "remove it there first; `myelin ctl user set` assigns stored roles to a user from a password file",
 			"the user %q belongs to %s", u.Name, file)
 	}
 	for _, m := range u.Methods {
 		if m == auth.Identity || m == auth.Anonymous || !slices.Contains(auth.Names(), m) {
-			return refuse(ErrInvalid, "use certificate, password_file, scram, jwt or http", "%s is not another method", fault.Quote(m))
+			return refuse(ErrInvalid, "use certificate, password_file, scram, jwt or http", "%s is not an allowed method", fault.Quote(m))
 		}
 	}
 	for _, name := range u.Roles {

@@ -236,7 +236,7 @@ func (f *Feed) FindValues(wanted ...current.Selection) []current.Found {
 	for i, x := range all {
 		isDoubtful := len(x.Values) == 0 || slices.ContainsFunc(x.Values, isRetained)
 		if isDoubtful && f.partial.Load() {
-			all[i].Incomplete = "the broker has read only the newest part of its history, so a rare value may be missing or stale"
+			all[i].Incomplete = "the broker has read only the newest part of its history, so a rarely updated value may be missing or stale"
 		}
 	}
 	return all
