@@ -64,13 +64,13 @@ type Node struct {
 	State            string    `json:"state" doc:"ready, not ready, draining, drained or unreachable."`
 	Clients          *int64    `json:"clients,omitempty" doc:"Connected clients. Omitted if the node does not respond."`
 	Lag              *uint64   `json:"lag,omitempty" doc:"Log blocks that another node has applied but this one has not."`
-	Monitor          string    `json:"monitor,omitempty" doc:"runs, standby (has a current copy of the history), behind or failed. Omitted if not taking part."`
+	Monitor          string    `json:"monitor,omitempty" doc:"runs, standby (has a current copy of the history), behind or failed. Omitted if the node has no monitor."`
 	Version          string    `json:"version,omitempty"`
 	PublicAddress    string    `json:"public_address,omitempty" wide:"1"`
 	CertificateEnd   time.Time `json:"certificate_end,omitzero" wide:"1" doc:"When the node's cluster certificate expires. Omitted unless it comes from a file."`
-	CertificateFault bool      `json:"certificate_fault,omitempty" wide:"1" doc:"Error in the certificate files. Their previous content stays in use."`
+	CertificateFault bool      `json:"certificate_fault,omitempty" wide:"1" doc:"The certificate files have an error, so the last valid version stays in use."`
 	Differs          []string  `json:"differs,omitempty" doc:"Settings that differ from those of the answering node."`
-	Problem          string    `json:"problem,omitempty" doc:"Why the node is not ready, plus any lack of space, clock skew or incomplete message history."`
+	Problem          string    `json:"problem,omitempty" doc:"Why the node is not ready. Also reports low disk space or memory, clock skew and incomplete history."`
 }
 
 // NodeDigest is a hash of a node's sessions, queues and retained messages.

@@ -29,8 +29,8 @@ func addMetrics(s *metrics.Scrape, f cluster.Figures) {
 	s.Value("cluster_leader_changes_total", float64(f.LeaderChanges), "Leader elections seen by this node.")
 	s.Value("cluster_log_position", float64(f.Position), "The last block of the cluster's log that this node has applied.")
 	s.Value("cluster_messages_forwarded_total", float64(f.Relayed), "QoS 0 messages sent directly to other nodes.")
-	s.Value("cluster_messages_lost_total", float64(f.Lost), "QoS 0 messages lost between this node and another one. The log says why.")
+	s.Value("cluster_messages_lost_total", float64(f.Lost), "QoS 0 messages lost between this node and another. The log gives the cause.")
 	s.Value("cluster_monitor", metrics.Truth(f.Monitors), "1 if this node runs the monitor.")
 	s.Value("cluster_monitor_failures_total", float64(f.MonitorFailures),
-		"Failed attempts to start the monitor or to copy its history. The log says why.")
+		"Failed attempts to start the monitor or to copy its history. The log gives the cause.")
 }

@@ -76,7 +76,7 @@ type Forward struct {
 	Hint           string            `json:"hint,omitempty" doc:"Suggested fix."`
 	Destination    string            `json:"destination,omitempty" wide:"1"`
 	Since          time.Time         `json:"since" wide:"1" doc:"When the state last changed."`
-	LastError      string            `json:"last_error,omitempty" wide:"1" doc:"Kept after the forward recovers."`
+	LastError      string            `json:"last_error,omitempty" wide:"1" doc:"The most recent error. It is kept after the forward recovers."`
 	LastErrorAt    time.Time         `json:"last_error_at,omitzero" wide:"1"`
 	BacklogBytes   int64             `json:"backlog_bytes" wide:"1" unit:"bytes"`
 	MaxQueued      int64             `json:"max_queued,omitempty" wide:"1" unit:"bytes" doc:"Limit for backlog_bytes. Omitted if unlimited."`
@@ -85,11 +85,11 @@ type Forward struct {
 	Received       uint64            `json:"received" wide:"1" doc:"Messages received over a bridge."`
 	Retries        uint64            `json:"retries" wide:"1"`
 	Drops          map[string]uint64 `json:"drops,omitempty" wide:"1" doc:"Lost messages by reason."`
-	LastDropAt     time.Time         `json:"last_drop_at,omitzero" wide:"1" doc:"When a message was last lost. Breaking a loop does not count."`
+	LastDropAt     time.Time         `json:"last_drop_at,omitzero" wide:"1" doc:"When a message was last lost. Messages dropped to break a loop do not count."`
 	LastRejectedAt time.Time         `json:"last_rejected_at,omitzero" wide:"1" doc:"When a message was last dead-lettered automatically."`
-	Session        string            `json:"session" wide:"1" doc:"Client ID of the forward's queue, for why and trace."`
+	Session        string            `json:"session" wide:"1" doc:"Client ID of the forward's queue, for use with the why and trace operations."`
 	Stored         bool              `json:"stored,omitempty" wide:"1" doc:"The forward is stored and can be changed through the API."`
-	File           string            `json:"file,omitempty" wide:"1" doc:"If not stored, the name of the configuration file, if any."`
+	File           string            `json:"file,omitempty" wide:"1" doc:"Name of the configuration file, if any. Only for a forward that is not stored."`
 }
 
 func describeForward(s *forward.Status) Forward {
@@ -183,7 +183,7 @@ func forwardsAt(ctx context.Context, s *api.Server, node string) []Forward {
 }
 
 type forwardIn struct {
-	Forward string `path:"forward" doc:"Name of the bridge or sink, or history."`
+	Forward string `path:"forward" doc:"Name of the bridge or sink. Use history for the message history."`
 }
 
 // forwardOp returns an API operation that looks up the forward named in the path and calls f with it. It converts the

@@ -25,7 +25,7 @@ type Leaf struct {
 type LeafFlow struct {
 	Direction string   `json:"direction" doc:"out: to the cluster; in: from it."`
 	Forwarded uint64   `json:"forwarded"`
-	Retries   uint64   `json:"retries" doc:"Refusals after which the message was kept."`
+	Retries   uint64   `json:"retries" doc:"Times a message was refused and kept for a retry."`
 	Dropped   uint64   `json:"dropped"`
 	Reasons   []string `json:"reasons,omitempty" doc:"Why messages were dropped."`
 }

@@ -39,7 +39,7 @@ const (
 type previewIn struct {
 	Settings
 	Webhook api.SecretParam `json:"webhook,omitempty" doc:"For http: the URL, with placeholders such as {room}."`
-	Topic   string          `json:"topic,omitempty" doc:"Topic of a message to use instead of real ones."`
+	Topic   string          `json:"topic,omitempty" doc:"Topic of a sample message to use instead of real messages."`
 	Payload string          `json:"payload,omitempty" doc:"Payload of that message, as text."`
 }
 
@@ -107,7 +107,7 @@ func (s *Service) messagesFor(ctx context.Context, spec *forward.Spec, in *previ
 			return newest{}, err
 		}
 		if !spec.Matches(in.Topic) {
-			return newest{}, api.BadRequest("topic: none of the filters matches it", "")
+			return newest{}, api.BadRequest("topic: does not match any of the filters", "")
 		}
 		typed := newMessage(broker.Message{Topic: in.Topic, Payload: []byte(in.Payload)}, "", time.Now())
 		return newest{messages: []*forward.Message{typed}}, nil

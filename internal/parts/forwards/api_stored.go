@@ -61,7 +61,7 @@ type StoredForward struct {
 	Name string `json:"name"`
 	Settings
 	Secrets []string `json:"secrets,omitempty" doc:"Names of the stored secrets. An edit must supply them again."`
-	Unused  string   `json:"unused,omitempty" doc:"Why the forward is not running. Omitted if it is."`
+	Unused  string   `json:"unused,omitempty" doc:"Why the forward is not running. Omitted if it is running."`
 }
 
 func (s *Service) listStored(context.Context, *api.None) (page api.Page[StoredForward], _ error) {
@@ -129,7 +129,7 @@ func (s *Service) tryEntry(ctx context.Context, e *Entry) (Trial, error) {
 
 type addIn struct {
 	Entry
-	Replace bool `json:"replace,omitempty" doc:"Replace the stored forward of this name. Keeps its queue, but no settings or secrets."`
+	Replace bool `json:"replace,omitempty" doc:"Replace the stored forward of this name. Its queue is kept, but its settings and secrets are not."`
 }
 
 func (s *Service) addEntry(ctx context.Context, in *addIn) (api.Stored, error) {

@@ -32,15 +32,15 @@ type Settings struct {
 	Fetch    []string `json:"fetch,omitempty" wide:"1" doc:"For bridge: topic filter of the messages to fetch."`
 	Prefix   string   `json:"prefix,omitempty" wide:"1" doc:"For bridge: prefix for all topics on the remote broker, such as sites/oslo/."`
 	ClientID string   `json:"client_id,omitempty" wide:"1" doc:"For bridge: client ID. Empty: HOST.NAME."`
-	Version  string   `json:"version,omitempty" wide:"1" doc:"For bridge: 5.0 or 3.1.1. Empty: the best one that works."`
+	Version  string   `json:"version,omitempty" wide:"1" doc:"For bridge: MQTT version, 5.0 or 3.1.1. Empty: the highest version that works."`
 	QoS      string   `json:"qos,omitempty" wide:"1" doc:"0, 1 or 2. For bridge: the maximum QoS. For publish: the QoS of the copies."`
 	Retain   *bool    `json:"retain,omitempty" wide:"1" doc:"Whether messages are retained. By default, bridge keeps the flag and publish clears it."`
 
 	Org         string   `json:"org,omitempty" wide:"1" doc:"Organization, for InfluxDB 2."`
 	Bucket      string   `json:"bucket,omitempty" wide:"1" doc:"Bucket, for InfluxDB 2."`
 	Database    string   `json:"database,omitempty" wide:"1" doc:"Database, for InfluxDB 1 and 3, and for VictoriaMetrics."`
-	Measurement string   `json:"measurement,omitempty" wide:"1" doc:"For influxdb. Empty: mqtt."`
-	Table       string   `json:"table,omitempty" wide:"1" doc:"For postgres. Empty: mqtt_messages."`
+	Measurement string   `json:"measurement,omitempty" wide:"1" doc:"For influxdb: measurement name. Empty: mqtt."`
+	Table       string   `json:"table,omitempty" wide:"1" doc:"For postgres: table name. Empty: mqtt_messages."`
 	Columns     []string `json:"columns,omitempty" wide:"1" log:"hidden" doc:"For postgres: NAME=EXPRESSION for a column."`
 	UpdateBy    []string `json:"update_by,omitempty" wide:"1" doc:"For postgres: a key column that identifies the row a message replaces."`
 	Fields      []string `json:"fields,omitempty" wide:"1" log:"hidden" doc:"For http: NAME=EXPRESSION for a field of the posted object."`
@@ -49,17 +49,17 @@ type Settings struct {
 
 	Where    string   `json:"where,omitempty" wide:"1" log:"hidden" doc:"For sinks: a condition that a message must meet."`
 	Time     string   `json:"time,omitempty" wide:"1" doc:"For sinks: an expression for the time of a message."`
-	TimeZone string   `json:"time_zone,omitempty" wide:"1" doc:"For sinks: time zone for times without one, such as Europe/Berlin."`
+	TimeZone string   `json:"time_zone,omitempty" wide:"1" doc:"For sinks: time zone for timestamps that do not specify one, such as Europe/Berlin."`
 	Each     string   `json:"each,omitempty" wide:"1" doc:"For sinks: an expression returning a list. Each element is sent separately."`
 	Content  string   `json:"content,omitempty" wide:"1" log:"hidden" doc:"For sinks: an expression for what is sent in place of the payload."`
 	Tags     []string `json:"tags,omitempty" wide:"1" log:"hidden" doc:"For influxdb and prometheus: NAME=EXPRESSION for a tag."`
 	Texts    []string `json:"texts,omitempty" wide:"1" log:"hidden" doc:"For influxdb: NAME=EXPRESSION for a text field."`
 
-	MaxAge     string          `json:"max_age,omitempty" wide:"1" doc:"Drop queued messages at this age, such as 1h."`
+	MaxAge     string          `json:"max_age,omitempty" wide:"1" doc:"Drop queued messages older than this, such as 1h."`
 	MaxQueued  string          `json:"max_queued,omitempty" wide:"1" doc:"Maximum queue size, such as 100MiB."`
 	CA         api.SecretParam `json:"ca,omitempty" wide:"1" doc:"CA certificates to trust, as PEM. Empty: the system's CAs."`
 	Cert       api.SecretParam `json:"cert,omitempty" wide:"1" doc:"The client certificate, as PEM."`
-	ServerName string          `json:"server_name,omitempty" wide:"1" doc:"Name expected in the server's certificate. Empty: its host name."`
+	ServerName string          `json:"server_name,omitempty" wide:"1" doc:"Host name expected in the server's certificate. Empty: the server's host name."`
 	Insecure   bool            `json:"insecure,omitempty" wide:"1" doc:"Accept any certificate."`
 }
 

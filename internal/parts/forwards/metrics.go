@@ -48,7 +48,7 @@ func AddMetrics(s *metrics.Scrape, all []forward.Status) {
 			limit.Add(float64(f.MaxQueued), f.Name)
 		}
 	}
-	each("oldest_age_seconds", "How long the oldest queued message has waited. For the history, counted only while it cannot write.",
+	each("oldest_age_seconds", "How long the oldest queued message has waited. For the history, reported only while writes fail.",
 		func(f *forward.Status) float64 {
 			if f.Oldest.IsZero() || (f.Holds && f.State == forward.Up) {
 				return 0
@@ -81,7 +81,7 @@ func addLeafMetrics(s *metrics.Scrape, f bridge.Status) {
 	s.Value("leaf_connects_total", float64(f.Connects), "Times the link came up.")
 	s.Value("leaf_messages_queued", float64(f.Queued), "Messages that the cluster has not acknowledged yet.")
 	forwarded := s.Metric("leaf_messages_forwarded_total", "Messages forwarded to the cluster (out) and from it (in).", "direction")
-	retries := s.Metric("leaf_retries_total", "Refusals after which the leaf kept the message for a retry.", "direction")
+	retries := s.Metric("leaf_retries_total", "Times a message was refused and the leaf kept it for a retry.", "direction")
 	dropped := s.Metric("leaf_messages_dropped_total", "Messages that the leaf could not forward.", "direction", "reason")
 	for d, flow := range f.Flows {
 		direction := bridge.Direction(d).String()

@@ -46,14 +46,14 @@ func (a *API) operations() []api.Operation {
 			"List messages from the history, oldest first. The history section sets which topics are recorded.", a.listMessages),
 		api.Op("export-messages", get, "/messages/export", api.Read,
 			"Export the message history as CSV or JSON lines, oldest first. "+
-				"The header "+incompleteHeader+" says if some are missing.", a.exportMessages),
+				"The header "+incompleteHeader+" indicates whether messages are missing.", a.exportMessages),
 		api.Op("replay-messages", http.MethodPost, "/messages/replay", api.Operate,
 			"Republish messages from the history under a topic prefix. "+
-				"Sends at most 100,000, at 1,000 per second, without the retain flag.", a.replay).With(api.Slow),
+				"Sends at most 100,000 messages, at 1,000 per second, without the retain flag.", a.replay).With(api.Slow),
 		api.Op("message-topics", get, "/messages/topics", api.Read, "List topics in the message history for a period.", a.recordedTopics),
 		api.Op("message-numbers", get, "/messages/numbers", api.Read,
 			"Show a topic's numeric values from the message history, as chart data. "+
-				"Above 20,000 messages, a sample is used.", a.recordedNumbers),
+				"If there are more than 20,000 messages, a sample is used.", a.recordedNumbers),
 	}
 }
 
@@ -187,7 +187,7 @@ func (a *API) listMessages(ctx context.Context, _ *api.Server, in *messagesIn) (
 
 type exportMessagesIn struct {
 	selection
-	Format string `query:"format" def:"csv" enum:"csv,jsonl" doc:"A table, or one object per line, including the properties."`
+	Format string `query:"format" def:"csv" enum:"csv,jsonl" doc:"csv: a table; jsonl: one object per line, with the properties."`
 }
 
 func (a *API) exportMessages(ctx context.Context, s *api.Server, in *exportMessagesIn) (api.Stream, error) {

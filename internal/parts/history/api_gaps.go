@@ -16,8 +16,8 @@ type RecordedGap struct {
 	From    time.Time `json:"from"`
 	To      time.Time `json:"to"`
 	Count   uint64    `json:"count" doc:"Number of missing messages, across all topics."`
-	AtLeast bool      `json:"at_least,omitempty" doc:"More may be missing."`
-	Reason  string    `json:"reason" doc:"Such as disk full, queue full, missing file or damaged file."`
+	AtLeast bool      `json:"at_least,omitempty" doc:"The count is a lower bound: more messages may be missing."`
+	Reason  string    `json:"reason" doc:"Cause of the gap, such as disk full, queue full, missing file or damaged file."`
 }
 
 // incompleteHeader is the HTTP header that says why an export may lack messages. A header is used because the body can

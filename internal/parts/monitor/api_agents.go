@@ -15,7 +15,7 @@ import (
 // AgentInfo describes a location where probes run: this monitor or an agent.
 type AgentInfo struct {
 	Location    string      `json:"location"`
-	State       string      `json:"state" doc:"here (this monitor), connected, late (two reports missed) or gone (stopped, or no report for 5 minutes)."`
+	State       string      `json:"state" doc:"here (this monitor), connected, late (two reports overdue) or gone (stopped, or no report for 5 minutes)."`
 	Since       time.Time   `json:"since,omitzero" doc:"When this state started."`
 	Seen        time.Time   `json:"seen" doc:"Time of the last report, by the agent's clock."`
 	Probes      int         `json:"probes" doc:"Number of probes on the agent."`

@@ -19,7 +19,7 @@ import (
 type LateDevices struct {
 	Devices int           `json:"devices" doc:"Number of devices, excluding those that are gone."`
 	Silent  int           `json:"silent" doc:"Number of silent or offline devices."`
-	Spread  []int         `json:"spread,omitempty" doc:"Histogram of devices by time silent divided by the time allowed. Each bucket covers a quarter of a doubling: the first ends at 1/256 and the 33rd starts at 1. Online devices count in the first. Absent if latest lists all devices."`
+	Spread  []int         `json:"spread,omitempty" doc:"Histogram of devices by the ratio of time silent to time allowed. Each bucket covers a quarter of a doubling: the first ends at 1/256 and the 33rd starts at 1. Online devices count in the first bucket. Absent if latest lists all devices."`
 	Latest  []DeviceInfo  `json:"latest" doc:"The most overdue devices first."`
 	Shared  []CommonTrait `json:"shared,omitempty" doc:"Traits shared by most silent devices but by few of the others."`
 }

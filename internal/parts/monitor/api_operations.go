@@ -81,8 +81,8 @@ func monitorOp[In, Out any](
 func knownErrors() []api.KnownError {
 	return []api.KnownError{
 		{Err: monitor.ErrNoProbe, Status: http.StatusNotFound, Hint: "`myelin ctl probe list` lists them"},
-		{Err: remote.ErrNoProbe, Status: http.StatusNotFound, Hint: "`myelin ctl probe agents` lists what runs where"},
-		{Err: remote.ErrNoAgent, Status: http.StatusNotFound, Hint: "`myelin ctl probe agents` lists what runs where"},
+		{Err: remote.ErrNoProbe, Status: http.StatusNotFound, Hint: "`myelin ctl probe agents` lists the probes at each location"},
+		{Err: remote.ErrNoAgent, Status: http.StatusNotFound, Hint: "`myelin ctl probe agents` lists the probes at each location"},
 		{Err: alert.ErrManySilences, Status: http.StatusInsufficientStorage, Hint: "`myelin ctl silence list` lists them"},
 		{
 			Err: alert.ErrNoSilence, Status: http.StatusNotFound,

@@ -14,7 +14,7 @@ type ProbeDetails struct {
 	Kind        string            `json:"kind"`
 	Target      string            `json:"target"`
 	Labels      map[string]string `json:"labels,omitempty"`
-	State       string            `json:"state" doc:"The same as in status."`
+	State       string            `json:"state" doc:"The same state as in the status operation."`
 	Maintained  bool              `json:"maintained"`
 	Interval    float64           `json:"interval_ms,omitempty" doc:"Interval between runs, in milliseconds."`
 	Cron        string            `json:"cron,omitempty" doc:"Schedule, instead of interval_ms."`
@@ -46,7 +46,7 @@ type RuleInfo struct {
 // PlaceInfo is the state of a probe at a location, with its last run.
 type PlaceInfo struct {
 	Location string             `json:"location"`
-	State    string             `json:"state" doc:"The same as in probes."`
+	State    string             `json:"state" doc:"The same state as in the probes operation."`
 	Since    time.Time          `json:"since,omitzero"`
 	Last     time.Time          `json:"last,omitzero" doc:"Scheduled time of the last run."`
 	Key      string             `json:"key,omitempty" wide:"1" doc:"Key of that run, for use with the run operation."`

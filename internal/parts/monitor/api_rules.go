@@ -15,7 +15,7 @@ type MatchInfo struct {
 	Device   string    `json:"device" doc:"Device name under this rule, as accepted by forget-device."`
 	DeviceID string    `json:"device_id,omitempty" doc:"ID in the device list, if known."`
 	Topic    string    `json:"topic"`
-	Field    string    `json:"field,omitempty" doc:"Absent: the value is the whole payload."`
+	Field    string    `json:"field,omitempty" doc:"Path of the value. Absent if the value is the whole payload."`
 	Key      string    `json:"key,omitempty" doc:"Identifies a discovered value."`
 	Value    string    `json:"value,omitempty"`
 	Words    string    `json:"words" doc:"The value and the limit, as a sentence."`

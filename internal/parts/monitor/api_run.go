@@ -51,7 +51,7 @@ type RunDetails struct {
 const usualTime = 7 * 24 * time.Hour
 
 type runIn struct {
-	Key string `path:"key" doc:"Key of the run, from runs."`
+	Key string `path:"key" doc:"Key of the run, as listed by the runs operation."`
 }
 
 func run(_ context.Context, m Monitoring, in *runIn) (RunDetails, error) {

@@ -63,7 +63,7 @@ func runNow(ctx context.Context, m Monitoring, in *runNowIn) (RunInfo, error) {
 		err = api.Problem{
 			Status: http.StatusGatewayTimeout,
 			Detail: err.Error(),
-			Hint:   "increase timeout; `myelin ctl probe agents` shows whether it is connected",
+			Hint:   "increase timeout; `myelin ctl probe agents` shows whether the agent is connected",
 		}
 	}
 	return infoOf(&r), err

@@ -22,7 +22,7 @@ type RunInfo struct {
 	Code      *uint8             `json:"code,omitempty" wide:"1" doc:"Reason code from the server, if there was one."`
 	Message   string             `json:"message,omitempty"`
 	Hint      string             `json:"hint,omitempty" wide:"1"`
-	Total     float64            `json:"total_ms" doc:"Duration, or 0 if the run failed."`
+	Total     float64            `json:"total_ms" doc:"Duration of the run, or 0 if the run failed."`
 	Failed    float64            `json:"failed_after_ms,omitempty" wide:"1" doc:"Duration, if the run failed."`
 	Late      float64            `json:"late_ms" wide:"1" doc:"Delay after the scheduled time."`
 	Kind      string             `json:"kind,omitempty" wide:"1" doc:"Probe kind."`

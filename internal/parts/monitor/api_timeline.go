@@ -24,7 +24,7 @@ type Timeline struct {
 
 // TimeLine is the timeline of a group. Each list has one value for each step.
 type TimeLine struct {
-	Of           string               `json:"of" doc:"The group, as in figures."`
+	Of           string               `json:"of" doc:"The group, as in the figures operation."`
 	By           map[string]string    `json:"by,omitempty" wide:"1" doc:"The same values, keyed by name."`
 	Runs         uint64               `json:"runs" doc:"All runs in the period."`
 	Errors       uint64               `json:"errors"`

@@ -111,7 +111,7 @@ type StoredProbe struct {
 	Above     *float64 `json:"above,omitempty" show:"json"`
 	Below     *float64 `json:"below,omitempty" show:"json"`
 	Is        string   `json:"is,omitempty" wide:"1"`
-	For       float64  `json:"for_ms,omitempty" show:"json" doc:"How long a value must be above, below or equal before it matches."`
+	For       float64  `json:"for_ms,omitempty" show:"json" doc:"How long the above, below or is condition must hold before the value matches."`
 	Severity  string   `json:"severity,omitempty" wide:"1" doc:"Absent: critical."`
 	RuleStatus
 }

@@ -119,7 +119,7 @@ func addAlerts(s *metrics.Scrape, all []alert.Alert, sent map[string]alert.Sent)
 func addAgents(s *metrics.Scrape, all []remote.Beat) {
 	seen := s.Metric("monitor_agent_last_seen_timestamp_seconds", "When an agent last reported, by its clock, in Unix time.", "location")
 	runs := s.Metric("monitor_agent_runs_total", "Runs since the agent started.", "location")
-	missed := s.Metric("monitor_agent_missed_total", "Runs of an agent that could not start in time.", "location")
+	missed := s.Metric("monitor_agent_missed_total", "Runs that could not start in time on an agent.", "location")
 	offset := s.Metric("monitor_agent_clock_offset_seconds", "How far the hub's clock is ahead of an agent's.", "location")
 	for _, b := range all {
 		seen.Add(metrics.Seconds(b.At), b.Location)

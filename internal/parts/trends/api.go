@@ -37,8 +37,8 @@ type History struct {
 	Waiting       HistoryLine `json:"waiting" doc:"Queued messages (maximum per step)."`
 	Retained      HistoryLine `json:"retained" doc:"Retained messages."`
 	Refused       HistoryLine `json:"refused" doc:"Refused connections."`
-	Delivery      HistoryLine `json:"delivery_ms" doc:"95th percentile of the time to send a message on (maximum per step)."`
-	Storage       HistoryLine `json:"storage_ms" doc:"95th percentile of the disk time for a batch of messages (maximum per step)."`
+	Delivery      HistoryLine `json:"delivery_ms" doc:"95th percentile of the message delivery time (maximum per step)."`
+	Storage       HistoryLine `json:"storage_ms" doc:"95th percentile of the time to write a batch of messages to disk (maximum per step)."`
 	Memory        HistoryLine `json:"memory" doc:"Memory in use, in bytes."`
 	// DroppedBy has the reasons.
 	DroppedBy map[string]uint64 `json:"dropped_by,omitempty" wide:"1" doc:"Dropped messages by reason, since the broker started."`

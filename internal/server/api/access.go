@@ -31,7 +31,7 @@ type AccessRules struct {
 // AccessCheck is how the clients of a listener prove who they are.
 type AccessCheck struct {
 	Listener string   `json:"listener"`
-	Methods  []string `json:"methods" doc:"In the order they are tried. Empty: any client may connect with any user name."`
+	Methods  []string `json:"methods" doc:"Authentication methods in the order they are tried. Empty: any client may connect with any user name."`
 }
 
 // AccessRule describes one access rule. Rules are checked in order, and the first match decides.
@@ -41,7 +41,7 @@ type AccessRule struct {
 	Effect    string   `json:"effect" doc:"allow or deny."`
 	Action    string   `json:"action" doc:"publish, subscribe or both."`
 	Topics    []string `json:"topics" doc:"Topic filters. %c is the client ID, %u the user name."`
-	Users     []string `json:"users,omitempty" doc:"Without users, roles and anonymous, the rule applies to all clients."`
+	Users     []string `json:"users,omitempty" doc:"If users, roles and anonymous are all unset, the rule applies to all clients."`
 	Roles     []string `json:"roles,omitempty"`
 	Anonymous bool     `json:"anonymous,omitempty" doc:"The rule applies to clients without a user name."`
 	QoS       int      `json:"qos" wide:"1" doc:"Highest QoS allowed."`
@@ -61,7 +61,7 @@ type AccessUser struct {
 	Plain      bool              `json:"plain,omitempty" wide:"1" doc:"The user connects without TLS."`
 	ClientID   string            `json:"client_id,omitempty" wide:"1" doc:"The only client ID the user may use."`
 	Attributes map[string]string `json:"attributes,omitempty"`
-	Methods    []string          `json:"methods,omitempty" wide:"1" doc:"Other authentication methods that may authenticate the user."`
+	Methods    []string          `json:"methods,omitempty" wide:"1" doc:"Other authentication methods that the user may use."`
 	Version    uint64            `json:"version,omitempty" wide:"1"`
 }
 

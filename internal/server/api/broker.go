@@ -75,7 +75,7 @@ type Listener struct {
 	Connections int64  `json:"connections"`
 
 	CertificateEnd   time.Time `json:"certificate_end,omitzero" wide:"1" doc:"Earliest expiry of the listener's certificates, if it has any."`
-	CertificateFault bool      `json:"certificate_fault,omitempty" wide:"1" doc:"Error in the certificate files. Their previous content stays in use."`
+	CertificateFault bool      `json:"certificate_fault,omitempty" wide:"1" doc:"The certificate files have an error, so the last valid version stays in use."`
 }
 
 // Reach is the address that devices connect to.
@@ -176,7 +176,7 @@ type Stats struct {
 	ConnectedMax        int64             `json:"connected_max"`
 	Connects            uint64            `json:"connects" doc:"Successful connections."`
 	Refused             uint64            `json:"refused" doc:"Refused connections."`
-	Connecting          int64             `json:"connecting" doc:"Connections without a CONNACK."`
+	Connecting          int64             `json:"connecting" doc:"Connections that are still waiting for a CONNACK."`
 	Load                string            `json:"load" doc:"ok; crowded: new clients wait; busy: new clients are refused; shedding: QoS 0 messages are dropped, too."`
 	LoadReason          string            `json:"load_reason,omitempty" doc:"Which resource is running low."`
 	Takeovers           uint64            `json:"takeovers" doc:"Connections replaced by another with the same client ID."`
@@ -341,7 +341,7 @@ type queuesIn struct {
 type Queues struct {
 	Holders  int      `json:"holders" doc:"Sessions with messages."`
 	Messages int      `json:"messages" doc:"Messages in all queues, counted once per queue."`
-	Bytes    int64    `json:"bytes" unit:"bytes" doc:"Size of their topics and payloads."`
+	Bytes    int64    `json:"bytes" unit:"bytes" doc:"Total size of the topics and payloads of these messages."`
 	Top      []Holder `json:"top" doc:"Sessions with the largest queues, largest first."`
 }
 

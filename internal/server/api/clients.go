@@ -23,20 +23,20 @@ type Client struct {
 	Since         time.Time `json:"since" doc:"When the client connected or, if offline, disconnected."`
 	User          string    `json:"user,omitempty"`
 	Address       string    `json:"address,omitempty"`
-	Node          string    `json:"node,omitempty" wide:"1" doc:"Cluster node the client is connected to. Only that node knows its traffic."`
+	Node          string    `json:"node,omitempty" wide:"1" doc:"Cluster node the client is connected to. Only that node has the client's traffic statistics."`
 	Listener      string    `json:"listener,omitempty" wide:"1"`
 	Version       string    `json:"version,omitempty" wide:"1" doc:"MQTT version."`
 	Expiry        uint32    `json:"session_expiry" unit:"seconds" wide:"1" doc:"Session expiry interval in seconds. 4294967295: never expires."`
 	Subscriptions int       `json:"subscriptions"`
 	Queued        int       `json:"queued" doc:"Messages in the client's queue."`
 	Inflight      int       `json:"inflight" doc:"Messages the client has not acknowledged yet."`
-	Bytes         int64     `json:"bytes" unit:"bytes" doc:"Size of their topics and payloads."`
+	Bytes         int64     `json:"bytes" unit:"bytes" doc:"Total size of the topics and payloads of these messages."`
 	Outbound      int       `json:"outbound" unit:"bytes" wide:"1" doc:"Bytes not yet written to the client's socket."`
 	PublishIn     uint64    `json:"publish_in" wide:"1" doc:"Messages from the client since it connected."`
 	PublishOut    uint64    `json:"publish_out" wide:"1" doc:"Messages to the client since it connected."`
 	PayloadIn     uint64    `json:"payload_in" unit:"bytes" wide:"1" doc:"Payload bytes from the client since it connected."`
 	PayloadOut    uint64    `json:"payload_out" unit:"bytes" wide:"1" doc:"Payload bytes to the client since it connected."`
-	RateIn        *float64  `json:"rate_in,omitempty" wide:"1" doc:"Messages per second from the client, over up to a minute. Omitted until known."`
+	RateIn        *float64  `json:"rate_in,omitempty" wide:"1" doc:"Messages per second from the client, averaged over up to a minute. Omitted until known."`
 	RateOut       *float64  `json:"rate_out,omitempty" wide:"1" doc:"Messages per second to the client."`
 	Lost          []string  `json:"lost,omitempty" wide:"1" doc:"Why messages to the client were dropped since it connected."`
 }

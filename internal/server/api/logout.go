@@ -45,7 +45,7 @@ type Logout struct {
 func logOut(ctx context.Context, s *Server, _ *None) (Logout, error) {
 	c, hasToken := ctx.Value(credentialKey{}).(credential)
 	if !hasToken {
-		return Logout{}, BadRequest("the request has no session from log-in", "send it as `Authorization: Bearer TOKEN`")
+		return Logout{}, BadRequest("the request has no login session", "send it as `Authorization: Bearer TOKEN`")
 	}
 	x, id, isSession := s.logins.verify(c.token)
 	if !isSession {
@@ -54,7 +54,7 @@ func logOut(ctx context.Context, s *Server, _ *None) (Logout, error) {
 	if err := s.logins.end(ctx, x, id, time.Now()); err != nil {
 		return Logout{}, Problem{
 			Status: http.StatusInternalServerError,
-			Detail: "the session has ended, but would be valid on other nodes or after a restart: " + err.Error(),
+			Detail: "the session has ended, but would still be valid on other nodes or after a restart: " + err.Error(),
 			Hint:   "run `myelin ctl token end-logins` when the disk and the cluster work again",
 		}
 	}

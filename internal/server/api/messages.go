@@ -75,8 +75,8 @@ type Retained struct {
 	Since   time.Time `json:"since" doc:"When the message was published."`
 	Expiry  int64     `json:"expiry,omitempty" unit:"seconds" doc:"Seconds until the message expires. Omitted if it never does."`
 	Size    int       `json:"size" unit:"bytes" doc:"Payload size in bytes."`
-	Payload *string   `json:"payload,omitempty" doc:"The payload, if it is UTF-8 and not longer than requested."`
-	Base64  string    `json:"payload_base64,omitempty" wide:"1" doc:"The payload in base64, if it is not UTF-8 and not longer than requested."`
+	Payload *string   `json:"payload,omitempty" doc:"The payload, if it is UTF-8 and within the requested size limit."`
+	Base64  string    `json:"payload_base64,omitempty" wide:"1" doc:"The payload in base64, if it is not UTF-8 and within the requested size limit."`
 }
 
 type retainedIn struct {

@@ -24,8 +24,8 @@ func Operations() []Operation {
 		Op("log-out", del, "/session", Open,
 			"End the caller's session and its streams. An API token stays valid.", logOut).With(Standalone),
 		Op("open", post, "/session/link", Admin,
-			"Create a login link for the web UI. The link is single-use and "+
-				"expires in 10 minutes. If a token or login requests it, the new login expires with that one.", openPage).With(Standalone),
+			"Create a login link for the web UI. The link is single-use and expires in 10 minutes. "+
+				"If a token or login requests it, the new login expires when that token or login does.", openPage).With(Standalone),
 		Op("end-logins", del, "/session/all", Admin,
 			"Log out all web UI sessions that were opened with a login link. Tokens stay valid.", endLogins).With(Standalone),
 		Op("stream", get, "/stream", Read,

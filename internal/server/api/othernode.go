@@ -133,7 +133,7 @@ func (s *Server) relay(node string, w http.ResponseWriter, r *http.Request, body
 	switch {
 	case err != nil:
 		return Problem{
-			Status: http.StatusServiceUnavailable, Detail: "cannot ask the node " + node + ", which runs it: " + err.Error(),
+			Status: http.StatusServiceUnavailable, Detail: "cannot forward the request to node " + node + ": " + err.Error(),
 			Hint: "try again in a few seconds; a change may already have been made",
 		}
 	case head.Status >= http.StatusBadRequest && json.Unmarshal(whole, &p) == nil:

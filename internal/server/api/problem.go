@@ -75,7 +75,7 @@ func NotFound(what, hint string) Problem {
 }
 
 const hintNotWritable = "choose a directory that the broker's user and service can write to, " +
-	"or use `myelin store backup`, which writes the copy as you"
+	"or use `myelin store backup`, which writes the copy as your user"
 
 // isDiskFull reports whether a file or a store could not be written for lack of room.
 func isDiskFull(err error) bool {

@@ -26,7 +26,7 @@ func subscribe(ctx context.Context, s *Server, in *subscribeIn) (Done, error) {
 	}
 	err := hidden.Get(s.o.Broker).Subscribe(ctx, in.ID, in.Filter, packet.QoS(*in.QoS), in.User, in.Create)
 	if errors.Is(err, broker.ErrNoSession) {
-		return Done{}, NotFound(fmt.Sprintf("the client %q has no session", in.ID), "to create one, add --create, and --user with its user")
+		return Done{}, NotFound(fmt.Sprintf("the client %q has no session", in.ID), "to create one, add --create and --user USERNAME")
 	}
 	return Done{true}, subscriptionProblem(err)
 }

@@ -62,7 +62,7 @@ func parseTokens(file string, text []byte) (all []Token, err error) {
 			return nil, fmt.Errorf("%s:%d: %w", file, n, err)
 		}
 		if b, err := hex.DecodeString(parts[2]); err != nil || copy(t.hash[:], b) != len(t.hash) || len(b) != len(t.hash) {
-			return nil, fmt.Errorf("%s:%d: expected a SHA-256 of 64 digits", file, n)
+			return nil, fmt.Errorf("%s:%d: expected a SHA-256 hash of 64 hex digits", file, n)
 		}
 		all = append(all, t)
 	}
@@ -178,7 +178,7 @@ func (t *tokens) follow() {
 		all, err = ReadTokens(t.file)
 	}
 	if err == nil && len(t.all) > 0 && fi.Size() == 0 { // probably truncated, and not meant to revoke all
-		err = fmt.Errorf("%s is empty; a line %q revokes all", t.file, noTokens)
+		err = fmt.Errorf("%s is empty; a line %q revokes all tokens", t.file, noTokens)
 	}
 	if err != nil {
 		if err.Error() != t.told {

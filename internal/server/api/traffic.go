@@ -21,7 +21,7 @@ const (
 // Traffic is what a client has sent and received in the last 15 minutes. Each list has one value for each measurement.
 type Traffic struct {
 	From    time.Time `json:"from" doc:"Start of the first measurement."`
-	Seconds []float64 `json:"seconds" doc:"Seconds from there to the end of each measurement, where the next one starts."`
+	Seconds []float64 `json:"seconds" doc:"End of each measurement, in seconds since the first one started. The measurements are consecutive."`
 	In      []float64 `json:"in" doc:"Messages per second from the client."`
 	Out     []float64 `json:"out" doc:"Messages per second to the client."`
 	Queued  []int     `json:"queued" doc:"Queued messages at the end of the measurement."`

@@ -25,8 +25,8 @@ type Trouble struct {
 	Address     string    `json:"address,omitempty" doc:"Source address of the last connection."`
 	Connected   bool      `json:"connected"`
 	AtLeast     bool      `json:"at_least,omitempty" show:"json" doc:"Earlier occurrences may no longer be on record."`
-	Title       string    `json:"title,omitempty" show:"json" doc:"Text shown after the name, such as: cannot connect."`
-	Particulars string    `json:"particulars,omitempty" show:"json" doc:"A sentence shown after seen."`
+	Title       string    `json:"title,omitempty" show:"json" doc:"Text shown after the client's name, such as: cannot connect."`
+	Particulars string    `json:"particulars,omitempty" show:"json" doc:"A sentence shown after the text of the seen field."`
 	Critical    bool      `json:"critical,omitempty" show:"json"`
 	Diagnosis
 }
@@ -85,7 +85,7 @@ func Shorten(text string) string { return phrase.Cut(text, MaxListed) }
 // TroubleList is the list of findings.
 type TroubleList struct {
 	Page[Trouble]
-	Incomplete string `json:"incomplete,omitempty" doc:"Why something may be missing."`
+	Incomplete string `json:"incomplete,omitempty" doc:"Why the list may be incomplete."`
 }
 
 // Note returns a remark about the list, or "".

@@ -90,7 +90,7 @@ func (d *Data) AskToJoin(ctx context.Context, net Network, peers []string, log *
 	}
 	if err != nil {
 		_ = os.RemoveAll(d.importDir()) // the next start would replace this copy
-		return fmt.Errorf("bring the contents of %s into the cluster: %w", d.dir, err)
+		return fmt.Errorf("import the contents of %s into the cluster: %w", d.dir, err)
 	}
 	return nil
 }
@@ -165,7 +165,7 @@ var errWasMember = fault.New("it contains the data of a single broker or a backu
 	"to replace that node, start it with an empty data directory; to add the data of another broker, choose a new name")
 
 // errNoOrigin refuses a restored dump or a backup by an older release. The cluster cannot tell whose data they hold.
-var errNoOrigin = fault.New("it does not say which broker it comes from, and may be an old copy of the cluster's own data",
+var errNoOrigin = fault.New("the data does not record which broker it comes from, and may be an old copy of the cluster's own data",
 	"if it is such a copy, start the node with an empty data directory; "+
 		"if it is the data of another broker, start it once as a single broker, stop it, and join again")
 
@@ -184,8 +184,8 @@ func (r *joinRequest) checkOrigin(cluster store.Catalog, authority string) error
 	if !isCopy {
 		return nil
 	}
-	return fault.New("it is a copy of the cluster's own data, and would repeat delivered messages and bring back removed ones",
-		"start the node with an empty data directory; to get something out of the copy, start it as a single broker on other ports")
+	return fault.New("it is a copy of the cluster's own data; importing it would redeliver messages and restore deleted ones",
+		"start the node with an empty data directory; to recover data from the copy, start it as a single broker on other ports")
 }
 
 // checkUsers returns an error if the joining broker has users that the cluster has removed.
@@ -211,7 +211,7 @@ func (r *joinRequest) checkUsers(cluster store.Catalog, otherAuthority bool) err
 	}
 	if removed.count > 0 {
 		return fault.New(fmt.Sprintf("it would bring back users that the cluster has removed: %q", removed.first),
-			"if they are to return with their queues, run `myelin ctl user add NAME` on a node, and join again")
+			"to restore these users with their queues, run `myelin ctl user add NAME` on a node, and join again")
 	}
 	if unknown.count == 0 || !otherAuthority {
 		return nil

@@ -111,7 +111,7 @@ func (d *Data) setStateAside(ctx context.Context, net Network, o Options) error 
 	o.Logger.Error("this node's state is damaged: it takes no clients until it has a copy from another node", "err", d.note.Reason)
 	for !anotherHasState(ctx, net) {
 		if o.Awaits != nil {
-			o.Awaits("no node that could give it the state is ready")
+			o.Awaits("no other node is ready to provide a copy of the state")
 		}
 		if err := clock.Sleep(ctx, 200*time.Millisecond); err != nil {
 			return err

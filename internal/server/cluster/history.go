@@ -87,7 +87,7 @@ func checkGaps(members []Member, without string) error {
 		return nil
 	}
 	when := func(millis int64) string { return time.UnixMilli(millis).UTC().Format(time.RFC3339) }
-	return fmt.Errorf("%s is the last node that has the history of messages from %s to %s; the others copy that part if they have space",
+	return fmt.Errorf("%s is the last node that has the history of messages from %s to %s; other nodes copy it if they have space",
 		without, when(onlyCopy[0][0]), when(onlyCopy[0][1]))
 }
 
@@ -98,5 +98,5 @@ func (n *Node) endHistoryOf(node string) error {
 	if err == nil || errors.Is(err, broker.ErrNoSession) {
 		return nil
 	}
-	return fmt.Errorf("the node is removed, but the session %s is left: %w", store.HistoryOf(node), err)
+	return fmt.Errorf("the node was removed, but the session %s could not be deleted: %w", store.HistoryOf(node), err)
 }

@@ -134,7 +134,7 @@ func askReport(ctx context.Context, net Network, name string) (r Report) {
 		answer, err = net.Request(ctx, name, "waiting", nil)
 	}
 	if err != nil || json.Unmarshal(answer, &r) != nil {
-		return Report{State: NotReady, Problem: "it is connected but does not answer, as while it catches up"}
+		return Report{State: NotReady, Problem: "the node is connected but not responding; it may be catching up"}
 	}
 	return r
 }

@@ -149,7 +149,7 @@ func TestDataOfUnknownOriginDoesNotJoin(t *testing.T) {
 		}
 	}
 
-	wantRefusal("b", "does not say which broker")
+	wantRefusal("b", "does not record which broker")
 	setIdentity("imported-by-an-older-release")
 	wantRefusal("c", "is a copy")
 	setIdentity("another")

@@ -25,7 +25,7 @@ func (n *Node) Verify(ctx context.Context) ([]Member, error) {
 	applying, cancel := context.WithTimeout(ctx, 2*auditTime)
 	defer cancel()
 	if err := n.engine.Audit(applying); err != nil {
-		return nil, fmt.Errorf("node %s cannot ask for hashes, so ask another node: %w", n.Name(), err)
+		return nil, fmt.Errorf("node %s cannot request state hashes; try another node: %w", n.Name(), err)
 	}
 	applied := n.engine.Status().Position
 	began := time.Now()

@@ -35,12 +35,12 @@ func (w *Waiting) Awaits(reason string) { w.last.Store(reason) }
 func (w *Waiting) Reason() error {
 	reason, _, absent := w.Obstacle()
 	last, _ := w.last.Load().(string)
-	reason = cmp.Or(reason, last, "this node loads its state, and catches up with the cluster")
+	reason = cmp.Or(reason, last, "this node is loading its state and catching up with the cluster")
 	if len(absent) > 0 {
 		reason = "waiting for " + strings.Join(slices.Sorted(maps.Keys(absent)), ", ") + ": " + reason
 	}
 	if err := w.damage(); err != nil && !strings.Contains(reason, err.Error()) {
-		reason = fmt.Sprintf("this node recovers from damage (%v): %s", err, reason)
+		reason = fmt.Sprintf("this node is recovering from damage (%v): %s", err, reason)
 	}
 	return errors.New(reason)
 }

@@ -93,14 +93,14 @@ func (f *finding) examineGroup(root, group string, had progress, known map[strin
 		case r.deletes || r.sequence <= end.Index:
 			return nil
 		case r.sequence > end.Index+1:
-			return fmt.Errorf("the entries %d to %d before it are missing", end.Index+1, r.sequence-1)
+			return fmt.Errorf("the preceding entries %d to %d are missing", end.Index+1, r.sequence-1)
 		}
 		term, first := parseEntry(r.data)
 		end = logEnd{term, r.sequence}
 		truncated = max(truncated, first)
 		return nil
 	})
-	short := cmp.Or(err, fmt.Errorf("%s: the log ends with entry %d, but it had %d", dir, end.Index, had.End.Index))
+	short := cmp.Or(err, fmt.Errorf("%s: the log ends with entry %d, but previously reached entry %d", dir, end.Index, had.End.Index))
 	switch {
 	case end.Index < had.Committed:
 		return short
@@ -143,7 +143,7 @@ func (f *finding) examineStream(dir string, snapshot []byte, truncated uint64, w
 	}
 	_, err := eachRecord(dir, appendSubject, func(r record) error {
 		if whole && !r.deletes && r.sequence > max(have+1, truncated) {
-			return fmt.Errorf("the blocks %d to %d before it are missing", max(have+1, truncated), r.sequence-1)
+			return fmt.Errorf("the preceding blocks %d to %d are missing", max(have+1, truncated), r.sequence-1)
 		}
 		have = max(have, r.sequence)
 		return nil
@@ -153,7 +153,7 @@ func (f *finding) examineStream(dir string, snapshot []byte, truncated uint64, w
 	case store.IsObstacle(err), err != nil && !errors.As(err, &at):
 		return err
 	case have < synced && (whole || errors.Is(err, errChecksum)):
-		return cmp.Or(err, fmt.Errorf("%s: it ends with block %d, but it had %d", dir, have, synced))
+		return cmp.Or(err, fmt.Errorf("%s: the log ends with block %d, but previously reached block %d", dir, have, synced))
 	}
 	f.cut = at
 	if !whole {

@@ -141,7 +141,7 @@ func TestANodeDoesNotVoteWithWhatItLacks(t *testing.T) {
 	c.start(0, 1, 2)
 	const intact, behind, victim = 0, 1, 2
 	dir := c.options[victim].Dir
-	for _, harm := range []string{"a checksum is wrong", "has seen it with"} {
+	for _, harm := range []string{"a checksum is wrong", "has seen it reach"} {
 		c.commitSome(intact)
 		c.kill(victim)
 		old := filepath.Join(t.TempDir(), "old")

@@ -52,8 +52,8 @@ func (v *view) mayVote(listed, founders int) error {
 	case found >= founders:
 		return nil
 	case listed < minNodes && found >= listed:
-		return fmt.Errorf("found no cluster: a new one needs three nodes, but the list to join has only %d, "+
-			"and no further node has connected", listed)
+		return fmt.Errorf("found no cluster: a new one needs three nodes, but the join list has only %d, "+
+			"and no other node has connected", listed)
 	}
 	return errNoCluster
 }
@@ -85,7 +85,7 @@ func (v *view) checkData() (founded bool, err error) {
 		return members > 0, nil
 	}
 	slices.Sort(empty)
-	return true, fmt.Errorf("no majority of the %d nodes runs with its data, and those without data (%s) cannot make one: "+
+	return true, fmt.Errorf("no majority of the %d nodes is running with its data, and nodes without data (%s) do not count: "+
 		`start the missing nodes, or see "When the majority is lost" in docs/tasks/cluster.md`, members, strings.Join(empty, ", "))
 }
 

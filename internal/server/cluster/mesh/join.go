@@ -26,7 +26,7 @@ const (
 )
 
 var (
-	errNoCluster = errors.New("found no cluster: a new one needs all nodes that are listed to join, and at least three")
+	errNoCluster = errors.New("found no cluster: a new one needs all nodes in the join list, and at least three")
 	errHandshake = errors.New("the TLS handshake failed")
 )
 
@@ -153,7 +153,7 @@ func (m *Mesh) findLog(ctx context.Context) (string, error) {
 		}
 		return "", errNoCluster
 	case !v.admitted:
-		return "", errors.New("this node is not admitted yet: a majority must run")
+		return "", errors.New("this node is not admitted yet: a majority of the nodes must be running")
 	case v.connecting || len(v.members) < minNodes:
 		return "", errors.New("the connections to some nodes are incomplete")
 	}
@@ -225,9 +225,9 @@ func probe(ctx context.Context, address string, config *tls.Config) (string, err
 	line, err := bufio.NewReader(reader).ReadSlice('\n')
 	switch {
 	case err != nil && config == nil:
-		return "", errors.New("no greeting: it requires TLS, or is not a cluster port")
+		return "", errors.New("no greeting: the peer requires TLS, or is not a cluster port")
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return "", errors.New("no greeting: it is stalled, or is not a cluster port")
+		return "", errors.New("no greeting: the peer is stalled, or is not a cluster port")
 	case errors.Is(err, errStranger):
 		return "", errStranger
 	case err != nil:

@@ -80,7 +80,7 @@ func (m *Mesh) LogSize(ctx context.Context) (first uint64, bytes int64, err erro
 func (m *Mesh) Truncate(ctx context.Context, position uint64) error {
 	return m.retry(ctx, "truncate the log", func() error {
 		if m.view.Load().isolated {
-			return errors.New("a majority is silent")
+			return errors.New("a majority of the nodes is not responding")
 		}
 		info, err := m.logInfo(ctx)
 		if err != nil {

@@ -127,7 +127,7 @@ func (m *Mesh) keepMark(from mark) {
 		case <-m.observed:
 		}
 		if err := w.update(m.view.Load(), time.Now()); err != nil {
-			m.fail(fmt.Errorf("note how far the log has got: %w", err))
+			m.fail(fmt.Errorf("record the log position: %w", err))
 		}
 	}
 }

@@ -67,11 +67,11 @@ func (m *Mesh) Remove(ctx context.Context, name string) error {
 			if _, err := v.removable(name); err != nil {
 				return err
 			}
-			return cmp.Or(m.removePeer(ctx, id), errors.New("it is still a member"))
+			return cmp.Or(m.removePeer(ctx, id), errors.New("the node is still a member"))
 		}
 		m.roster.addRemoved(map[string]string{id: name})
 		if slices.Contains(v.replicas, id) || (v.complete() && len(v.replicas) != v.wantedReplicas()) {
-			return errors.New("it is removed, but the log is still moving")
+			return errors.New("the node was removed, but the log is still moving to other nodes")
 		}
 		return m.roster.save()
 	})

@@ -135,7 +135,7 @@ func newMesh(o Options, roster *roster) (*Mesh, error) {
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.found.Store(&finding{})
 	m.view.Store(&view{})
-	m.obstacle.Store(new("this node reads its copy of the log"))
+	m.obstacle.Store(new("this node is reading its copy of the log"))
 	return m, nil
 }
 

@@ -248,10 +248,10 @@ func checkVote(dir string, before uint64) error {
 	case err != nil:
 		return err
 	case len(b) != 8 && len(b) != 8+idSize:
-		return &fileError{path: path, err: errors.New("it is cut short")}
+		return &fileError{path: path, err: errors.New("the file is truncated")}
 	}
 	if term := binary.LittleEndian.Uint64(b); term < before || term > before+maxLeap {
-		return &fileError{path: path, err: fmt.Errorf("it has term %d, but this node was in term %d", term, before)}
+		return &fileError{path: path, err: fmt.Errorf("the file has term %d, but this node was in term %d", term, before)}
 	}
 	return nil
 }
@@ -265,7 +265,7 @@ func checkPeers(dir string, known map[string]node) error {
 		return err
 	}
 	const header, trailer, minSize, maxSize = 8, 2, 2, 255 // see votingDomain
-	wrong := &fileError{path: path, err: errors.New("its list of members is wrong")}
+	wrong := &fileError{path: path, err: errors.New("the file's member list is wrong")}
 	if len(b) < header+trailer {
 		return wrong
 	}

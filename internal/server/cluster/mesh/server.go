@@ -72,7 +72,7 @@ func (o Options) Check() error {
 			return fmt.Errorf("cluster address %q must be host:port, with a port from 1 to 65535", address)
 		}
 		if o.TLS == nil && host != "localhost" && !net.ParseIP(host).IsLoopback() {
-			return fmt.Errorf("cluster address %s: beyond loopback a cluster needs TLS, from a secret or from certificates", address)
+			return fmt.Errorf("cluster address %s: a non-loopback address needs TLS, with a secret or certificates", address)
 		}
 	}
 	return nil
@@ -298,7 +298,7 @@ func (l serverLog) Errorf(format string, v ...any) {
 		level = slog.LevelWarn
 	case mentions(orphanPhrase):
 		l.m.logger.Warn("this node deletes its copy of the log, because the cluster does not list it",
-			"hint", "that is right only if the log has moved to other nodes; check with `myelin ctl cluster verify`")
+			"hint", "this is expected only if the log has moved to other nodes; check with `myelin ctl cluster verify`")
 	}
 	l.m.logger.Log(context.Background(), level, "nats", "detail", text)
 }

@@ -111,7 +111,7 @@ func startWitness(ctx context.Context, config *tls.Config) (*server.Server, erro
 	s.Start()
 	if !s.ReadyForConnections(aloneTime) || ctx.Err() != nil {
 		s.Shutdown()
-		return nil, cmp.Or(ctx.Err(), errors.New("no port can be opened on loopback"))
+		return nil, cmp.Or(ctx.Err(), errors.New("cannot open a port on the loopback interface"))
 	}
 	return s, nil
 }
@@ -129,7 +129,7 @@ func (m *Mesh) leadAlone(ctx context.Context) (last uint64, err error) {
 			}
 		}
 		if g := m.view.Load().raft; !m.Leads() || g.Applied < g.PIndex {
-			return errors.New("the node does not lead it")
+			return errors.New("the node is not the leader of the log")
 		}
 		info, err := m.logInfo(ctx)
 		last = info.State.LastSeq

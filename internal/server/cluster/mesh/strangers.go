@@ -111,7 +111,7 @@ func (m *Mesh) otherClusterError() error {
 	if len(names) == 0 {
 		return nil
 	}
-	return fmt.Errorf("this node keeps the data of its cluster, and finds only another cluster (%s): start the missing nodes, or %s",
+	return fmt.Errorf("this node has data from its own cluster, but can find only another cluster (%s): start the missing nodes, or %s",
 		strings.Join(names, ", "), cmp.Or(m.options.Rescue, `see "When the majority is lost" in docs/tasks/cluster.md`))
 }
 

@@ -28,7 +28,7 @@ import (
 // time, the node's files count as intact.
 const tornPatience = 20 * time.Second
 
-var errNoLeader = errors.New("no leader of the log can be reached: a majority of the nodes must run, with their data")
+var errNoLeader = errors.New("no leader of the log can be reached: a majority of the nodes must be running with their data")
 
 // stored describes the log that a node found on its disk at startup. A node whose directory is empty or damaged has
 // none.
@@ -65,7 +65,7 @@ func (m *Mesh) examineFiles(context.Context) error {
 	}
 	f.add(doubtful, m.roster.damage)
 	if copied {
-		f.add(doubtful, fmt.Errorf("%s is a copy, which may be old", dir))
+		f.add(doubtful, fmt.Errorf("%s is a copy, which may be out of date", dir))
 	}
 	if isEmpty(dir) && m.LogID() != "" {
 		f.add(damaged, fmt.Errorf("%s has lost its copy of the log", dir))
@@ -163,7 +163,7 @@ func (m *Mesh) prepareFiles(needed bool) error {
 func (v *view) checkSeen() error {
 	for _, b := range v.peers {
 		if had := b.Seen[v.own.ID]; v.own.Stored != nil && b.LogID == v.own.LogID && had > v.own.Stored.End.Index {
-			return fmt.Errorf("its log ends with entry %d, but node %s has seen it with %d", v.own.Stored.End.Index, b.Name, had)
+			return fmt.Errorf("its log ends with entry %d, but node %s has seen it reach entry %d", v.own.Stored.End.Index, b.Name, had)
 		}
 	}
 	return nil
@@ -181,7 +181,7 @@ type admission struct {
 // obstacle returns why the node must not vote yet.
 func (a *admission) obstacle(v *view, t trust, now time.Time) error {
 	if v.own.ID == "" {
-		return errors.New("this node looks for the others")
+		return errors.New("this node is looking for the other nodes")
 	}
 	if v.own.Stored == nil {
 		if err := v.mayVote(a.listed, a.founders); err != nil {
@@ -190,7 +190,7 @@ func (a *admission) obstacle(v *view, t trust, now time.Time) error {
 		if founded, _ := v.checkData(); !founded || a.othersHaveAll(v) {
 			return nil
 		}
-		return errors.New("the other nodes have yet to elect a leader, and to catch up with it")
+		return errors.New("the other nodes have yet to elect a leader and catch up with it")
 	}
 	members := max(len(v.own.Nodes), minNodes)
 	majority := replicasFor(members)/2 + 1
@@ -211,7 +211,7 @@ func (a *admission) obstacle(v *view, t trust, now time.Time) error {
 		a.needed = v.own.end().Index > 0
 		return nil
 	}
-	return errors.New("it waits until the other nodes have a leader without it, or all nodes run")
+	return errors.New("waiting until the other nodes elect a leader on their own, or all nodes are running")
 }
 
 // othersHaveAll reports whether a majority of the replicas has everything that was committed before this node started.

@@ -109,7 +109,7 @@ func (cs *calls) serve(r callRequest) (a callAnswer, err error) {
 	c := cs.open[r.ID]
 	switch {
 	case c == nil && r.Question == nil:
-		return a, errors.New("the node has given up the request")
+		return a, errors.New("the node has abandoned the request")
 	case c == nil:
 		return a, cs.begin(r)
 	case r.Cancel:
@@ -140,7 +140,7 @@ func (cs *calls) begin(r callRequest) error {
 	case handler == nil:
 		return errors.New("the node is starting or stopping")
 	case len(cs.open) >= maxCalls:
-		return fmt.Errorf("the node is answering %d requests, which is the limit", maxCalls)
+		return fmt.Errorf("the node has reached its limit of %d concurrent requests", maxCalls)
 	}
 	c := &call{pieces: make(chan []byte, maxPieces)}
 	c.ctx, c.cancel = context.WithCancel(context.Background())

@@ -84,7 +84,7 @@ func (f *folder) load() error {
 	case err != nil:
 		return err
 	case json.Unmarshal(text, s) != nil || s.Format != format:
-		return fmt.Errorf("%s is damaged, or from a later version", stampFile)
+		return fmt.Errorf("%s is damaged or was written by a newer Myelin version", stampFile)
 	case s.score() == 0:
 		s = newStamp(covered)
 	case f.changedSinceStamp():
@@ -179,7 +179,7 @@ func (f *folder) keep(next *stamp) error {
 		err = os.Rename(f.path(partialDir), to)
 	}
 	if err != nil {
-		return fmt.Errorf("set this node's history aside: %w", errors.Join(err, os.RemoveAll(f.path(partialDir))))
+		return fmt.Errorf("move this node's history to a separate folder: %w", errors.Join(err, os.RemoveAll(f.path(partialDir))))
 	}
 	f.kept = own
 	f.log.Warn("the monitor continues the history of another node, and that of this node was set aside", "folder", to,

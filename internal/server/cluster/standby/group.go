@@ -201,7 +201,7 @@ func (g *Group) serveCopy(has map[string]sums) (*patch, error) {
 	if f := g.folder.Load(); f != nil {
 		return f.diff(has)
 	}
-	return nil, errors.New("the node has no history open")
+	return nil, errors.New("the monitor's history is not open on the node")
 }
 
 // poll asks all peers for their status. Peers that are starting or run an earlier version do not answer.

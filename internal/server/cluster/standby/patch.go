@@ -176,7 +176,7 @@ func (f *folder) diffFile(p *patch, x file, has sums) (err error) {
 // check refuses a patch that would write anything but the monitor's files.
 func (p *patch) check(patterns []string) error {
 	if p.Stamp.Format != format {
-		return fmt.Errorf("the copy has format %d, and this version reads %d", p.Stamp.Format, format)
+		return fmt.Errorf("the copy has format %d, but this Myelin version reads format %d", p.Stamp.Format, format)
 	}
 	for name, size := range p.Sizes {
 		_, err := filepath.Localize(name)

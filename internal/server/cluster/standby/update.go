@@ -57,7 +57,7 @@ func (f *folder) update(fetch func(has map[string]sums, p *patch) error) error {
 				return err
 			}
 		}
-		return errors.New("the history changes faster than it is copied")
+		return errors.New("the history is changing faster than it can be copied")
 	})
 	f.mu.Lock()
 	defer f.mu.Unlock()
