@@ -76,7 +76,7 @@ func explainCommand() *cobra.Command {
 	f.StringVar(&q.Address, "address", "", "`address` of the client, for conditions")
 	f.StringVar(&q.Listener, "listener", "", "`URL` of the listener, for conditions; tls:// and wss:// are encrypted")
 	f.IntVarP(&qos, "qos", "q", 0, "quality of service")
-	f.BoolVarP(&q.Retain, "retain", "r", false, "check a retained message")
+	f.BoolVarP(&q.Retain, "retain", "r", false, "treat the message as retained")
 	f.BoolVar(&asJSON, "json", false, "print JSON")
 	return c
 }

@@ -65,8 +65,8 @@ func benchCommand(p Process) *cobra.Command {
 	Number(g, &x.comparePID, 1, 1<<30, "compare-pid", "", "process ID of the second broker")
 	g = NewGroup(c, "Output")
 	g.File(&x.json, "json", "", "write JSON results to `file`; - writes them to standard output and the summary to standard error")
-	g.File(&x.csv, "csv", "", "write one line per second to `file`; - works as with --json")
-	g.File(&x.hgrm, "hgrm", "", "write the latency distribution to `file` in HdrHistogram format; - works as with --json")
+	g.File(&x.csv, "csv", "", "write one line per second to `file`; use - for standard output")
+	g.File(&x.hgrm, "hgrm", "", "write the latency distribution to `file` in HdrHistogram format; use - for standard output")
 	g.Toggle(&x.progress, "progress", "", "print a line per second on standard error, even if it is not a terminal")
 	newClient(c, p, x.run)
 	for _, n := range flagsSetByLoad() {
@@ -339,7 +339,7 @@ func (x *benchmark) open(series int) (*files, error) {
 		}
 	}
 	if onto > 1 {
-		return nil, misuse("write the others to files", "only one of --json, --csv and --hgrm can go to standard output")
+		return nil, misuse("write the other outputs to files", "only one of --json, --csv and --hgrm can go to standard output")
 	}
 	out := &files{}
 	var err error

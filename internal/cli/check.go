@@ -48,7 +48,7 @@ func serverCheckCommand(p Process) *cobra.Command {
 	List(g, &x.skip, "NAME", AnyText, "skip", "", "skip this check or group; can be repeated")
 	g.Text(&x.prefix, "prefix", "", "prefix for all topics (default: myelin-check/ plus a random suffix)")
 	Number(g, &x.maxPayload, 1, packet.MaxRemaining/2, "max-payload", "", "largest payload to try, in bytes")
-	Number(g, &x.parallel, 1, 64, "parallel", "", "number of concurrent checks, except for timing checks")
+	Number(g, &x.parallel, 1, 64, "parallel", "", "number of concurrent checks; does not apply to timing checks")
 	g.Toggle(&x.packets, "packets", "", "show the packets that led to each broken promise; --json always includes them")
 	g.Toggle(&x.json, "json", "", "print one JSON line per check, and one for the summary")
 	g.Seconds(&x.timeout, "timeout", "W", "timeout for each check")

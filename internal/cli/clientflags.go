@@ -200,7 +200,7 @@ func (w *willFlags) register(g FlagGroup) {
 	Number(g, &w.message.QoS, 0, 2, "will-qos", "", "last will QoS")
 	g.Toggle(&w.message.Retain, "will-retain", "", "retain it")
 	g.add(secondsValue(&w.delay, wholeSeconds(math.MaxUint32)), "will-delay", "",
-		"how long the server waits for a reconnect before publishing the will")
+		"how long the server waits for the client to reconnect before publishing the will")
 	g.messageProperties(&w.message, "will-")
 }
 

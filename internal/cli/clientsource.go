@@ -69,7 +69,7 @@ func fill(c *cobra.Command, p Process) error {
 func checkCommandLine(c *cobra.Command) error {
 	for _, f := range ChangedFlags(c) {
 		if f.Annotations[annotRefused] != nil {
-			return misuse("it is visible to all local users; use --key-password-file or set MYELIN_KEY_PASSWORD",
+			return misuse("the command line is visible to all local users; use --key-password-file or set MYELIN_KEY_PASSWORD",
 				"--%s: cannot be given on the command line", f.Name)
 		}
 		for _, other := range f.Annotations[annotExcludes] {
@@ -292,7 +292,7 @@ func likely(name string, names []string) string {
 	if len(names) < 10 {
 		return fault.Suggest(name, names, "valid choices: "+strings.Join(names, ", "))
 	}
-	return fault.Suggest(name, names, "docs/reference/cli.md lists the flags, which become keys with - replaced by _")
+	return fault.Suggest(name, names, "docs/reference/cli.md lists the flags, which are also the keys, with _ in place of -")
 }
 
 // serverEnv returns the environment from which the broker reads its settings. It removes the MYELIN_ variables meant

@@ -28,13 +28,13 @@ func importCommand(p Process) *cobra.Command {
 			"listed, with alternatives, on standard error and in the new file.\n\n" +
 			"The new file refers to the existing password, ACL, certificate and key files. Paths from the official container\n" +
 			"image are looked up next to FILE; for other containers, set --root to a directory with their files. The new file has\n" +
-			"the permissions of FILE. If the listeners have different ACLs, --output also writes a file with the rules of each.\n\n" +
+			"the permissions of FILE. If the listeners have different ACLs, --output also writes a file with each listener's rules.\n\n" +
 			"Users and roles from the dynamic security plugin are written to a separate file next to the new one, for `myelin ctl\n" +
 			"user import`, and its rules for anonymous clients to another. If FILE is the plugin's own file, only these are written.",
 		Example: "  myelin config import mosquitto.conf\n" +
 			"  myelin config import mosquitto.conf --output myelin.yaml\n" +
 			"  myelin config import dynamic-security.json --output users.jsonl",
-		Args: OneArgument("the file to translate", "for example /etc/mosquitto/mosquitto.conf"),
+		Args: OneArgument("the file to convert", "for example /etc/mosquitto/mosquitto.conf"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if !slices.Contains([]string{"", dynsec.V20, dynsec.V21}, o.Version) {
 				return Usage(fmt.Sprintf("--mosquitto-version must be 2.0 or 2.1, not %q", o.Version), "`mosquitto -h` shows the version")

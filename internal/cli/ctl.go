@@ -284,7 +284,7 @@ func ParamFlag(c *cobra.Command, a api.Param, params map[string]any) {
 		doc = "`file` with " + strings.ToLower(doc[:1]) + doc[1:]
 		add("file", "", "", func(s string) (any, error) { return readText(s) })
 	case a.Kind == reflect.TypeFor[[]string]():
-		doc += " (repeat the flag for several)"
+		doc += " (can be repeated)"
 		add("string", "", "", func(s string) (any, error) {
 			before, _ := params[a.Name].([]string)
 			return append(before, s), nil
@@ -303,7 +303,7 @@ func ParamFlag(c *cobra.Command, a api.Param, params map[string]any) {
 	case a.Kind == reflect.TypeFor[int](), a.Kind == reflect.TypeFor[*int](), a.Kind == reflect.TypeFor[int64]():
 		add("int", cmp.Or(a.Default, "0"), "1", func(s string) (any, error) { return strconv.ParseInt(s, 0, 64) })
 	case a.In == "query" && slices.Contains([]string{"from", "to", "until"}, a.Name):
-		doc += ". 08:20 is today, in local time"
+		doc += ". 08:20 means today, in local time"
 		add("string", a.Default, "", func(s string) (any, error) { return absoluteTime(s, time.Now()), nil })
 	default:
 		add("string", a.Default, "", func(s string) (any, error) { return s, nil })

@@ -133,7 +133,7 @@ func answerLost(operation string, err error) error {
 	case "user-add", "user-password", "access-import":
 		hint = "generated passwords cannot be shown again; `myelin ctl user password NAME` generates a new one"
 	case "token-add":
-		hint = "the token cannot be shown again; remove it and add it again"
+		hint = "the token cannot be shown again; remove the token and create a new one"
 	}
 	return withHint(fmt.Errorf("the command ran, but its output was lost: %w", err), hint)
 }

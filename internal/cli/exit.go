@@ -57,7 +57,7 @@ func exitCodes() []exitCode {
 		{exitRefused, "the server refused the connection, for a reason other than credentials"},
 		{exitWebSocket, "the server refused the WebSocket connection"},
 		{exitLost, "the connection was lost or closed by the server"},
-		{exitTLS, "TLS failed: untrusted certificate, name mismatch or no common version"},
+		{exitTLS, "TLS failed: untrusted certificate, host name mismatch or no common TLS version"},
 		{exitLimit, "a limit was exceeded: message size, quota or queue"},
 		{exitUnsupported, "the server does not support this QoS, retained messages or this type of subscription"},
 		{exitNotAuthorized, "not authorized: wrong user name or password, or the client is not allowed"},
@@ -177,7 +177,7 @@ func classifyReason(e *client.ReasonError) (code int, hint string) {
 	case packet.MalformedPacket, packet.ProtocolError, packet.TopicAliasInvalid, packet.TopicNameInvalid, packet.PayloadFormatInvalid:
 		return exitProtocol, "-d shows the packets"
 	case packet.ReceiveMaximumExceeded, packet.PacketTooLarge, packet.MessageRateTooHigh, packet.QuotaExceeded:
-		return exitLimit, "send less, or raise the server's limit"
+		return exitLimit, "send less data, or raise the server's limit"
 	case packet.RetainNotSupported, packet.QoSNotSupported, packet.SharedSubscriptionsNotSupported,
 		packet.SubscriptionIdentifiersNotSupported, packet.WildcardSubscriptionsNotSupported:
 		return exitUnsupported, "`myelin check URL` shows what this server supports"
@@ -200,7 +200,7 @@ func publishHint(r packet.Reason) string {
 	case packet.NotAuthorized:
 		return "check this user's publish permissions"
 	case packet.QuotaExceeded:
-		return "the server or one of its queues is full, or the message is too large; retry later or send less"
+		return "the server or one of its queues is full, or the message is too large; retry later or send less data"
 	case packet.PayloadFormatInvalid:
 		return "send UTF-8 text, or omit --payload-format"
 	}

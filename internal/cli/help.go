@@ -97,11 +97,11 @@ func codesText() string {
 
 const settingsText = `Every flag of a client command can also be set in the environment and in a file.
 
-Write the flag name in upper case, with _ for -: MYELIN_PUB_QOS is --qos of ` + "`myelin pub`" + `, and MYELIN_QOS
+Write the flag name in upper case, with _ in place of -: MYELIN_PUB_QOS is --qos of ` + "`myelin pub`" + `, and MYELIN_QOS
 is --qos of every command that has it. Repeatable flags take one value per line. An empty value is ignored.
 
 The file is YAML, with a section for each command, and an all section for every command. Keys are flag names, with
-_ for -. Repeatable flags take a list:
+_ in place of -. Repeatable flags take a list:
 
   all:
     host: broker.example

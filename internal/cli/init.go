@@ -101,9 +101,9 @@ func createKeys(c *cobra.Command, s *settings) (data string) {
 	case created:
 		return cfg.Data
 	case err != nil:
-		fmt.Fprintf(c.ErrOrStderr(), "myelin: warning: the next start must create the keys: %v\n", err)
+		fmt.Fprintf(c.ErrOrStderr(), "myelin: warning: the keys must be created at the next start: %v\n", err)
 	default:
-		fmt.Fprintf(c.ErrOrStderr(), "myelin: note: %s exists: the next start uses the keys in it, or creates them\n", cfg.Data)
+		fmt.Fprintf(c.ErrOrStderr(), "myelin: note: %s exists: the broker will use the keys there, or create them at startup\n", cfg.Data)
 	}
 	return ""
 }
@@ -133,7 +133,7 @@ func (f *firstStart) with(c *cobra.Command) {
 		"`host` name or IP address that devices connect to, for the new file; required in a container")
 	c.Flags().BoolVar(&f.TLSOnly, "tls-only", false, "omit port 1883 from the new file")
 	c.Flags().StringVar(&f.Key, "key", config.Default().TLS.AuthorityKey,
-		"`kind` of keys in the new file: rsa works with all devices, ecdsa uses less CPU")
+		"`kind` of TLS keys to set in the new file: rsa works with all devices, ecdsa uses less CPU")
 	complete(c, "key", "rsa", "ecdsa")
 }
 

@@ -54,7 +54,7 @@ func setUpService(ctx context.Context, p Process, first config.First, from strin
 	}
 	if err := systemctl(ctx, "restart"); err != nil {
 		return withHint(fmt.Errorf("the service is set up, but failed to start: %w", err),
-			"`sudo journalctl -u myelin` shows the reason, such as another broker on its ports; then run `sudo systemctl restart "+
+			"`sudo journalctl -u myelin` shows the reason, such as another broker using the same ports; then run `sudo systemctl restart "+
 				"myelin`, and `sudo myelin ctl open` for a link to the web UI")
 	}
 	return s.welcome(ctx)

@@ -133,7 +133,7 @@ func changeCommand(p Process, c *cobra.Command, change func(a *encryption.Author
 func refuseRevoked(a *encryption.Authority, device string) error {
 	if slices.ContainsFunc(a.Devices(), func(g encryption.Grantee) bool { return g.Name == device && len(g.Topics) == 0 }) {
 		return withHint(fmt.Errorf("%s was revoked, and every copy of its old file would get the key", device),
-			"give it a new file with --create or --public-key, or add --again if nobody else has the old one")
+			"give the device a new file with --create or --public-key, or add --again if nobody else has the old one")
 	}
 	return nil
 }
@@ -150,7 +150,7 @@ func grantKeyCommand(p Process) *cobra.Command {
 	}
 	c.Flags().StringVar(&public, "public-key", "", "public `key` of a new device, from `myelin key device`")
 	c.Flags().StringVar(&create, "create", "", "create this key `file` for a new device")
-	c.Flags().BoolVar(&again, "again", false, "trust the old file of a revoked device")
+	c.Flags().BoolVar(&again, "again", false, "trust the old key file of a revoked device")
 	c.Flags().BoolVar(&small, "x25519", false, "with --create: create a short key for browsers, which is not quantum-resistant")
 	return changeCommand(p, c, func(a *encryption.Authority, args []string) error {
 		WarnIgnored(c, create == "", "without --create", "x25519")

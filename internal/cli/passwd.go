@@ -67,8 +67,8 @@ func passwdCommand(p Process) *cobra.Command {
 			return err
 		},
 	}
-	c.Flags().BoolVarP(&f.remove, "delete", "D", false, "delete the user; the broker ends its sessions")
-	c.Flags().BoolVar(&f.batch, "batch", false, "read USER:PASSWORD lines from standard input and apply all or none")
+	c.Flags().BoolVarP(&f.remove, "delete", "D", false, "delete the user; the broker ends the user's sessions")
+	c.Flags().BoolVar(&f.batch, "batch", false, "read USER:PASSWORD lines from standard input and apply them atomically")
 	c.Flags().BoolVar(&f.scram, "scram", false, "allow SCRAM-SHA-256 in addition to the password")
 	c.Flags().BoolVarP(&f.argument, "password-argument", "b", false,
 		"take the password as an argument after the user; it stays in the shell history")

@@ -77,7 +77,7 @@ func (x *rr) register(c *cobra.Command) {
 		"responses per request (default 1), or number of requests with --latency (default 100)")
 	g.Toggle(&x.fresh, "no-retained", "R", "ignore retained messages")
 	x.wait = 10 * time.Second
-	g.Seconds(&x.wait, "wait", "W", "timeout for the responses to a request, or for the command with --serve; 0: no limit")
+	g.Seconds(&x.wait, "wait", "W", "timeout for the responses to a request, or for the --serve command; 0: no limit")
 
 	g = NewGroup(c, "Latency and responder modes")
 	g.Toggle(&x.latency, "latency", "", "send requests sequentially and measure response times")

@@ -15,10 +15,10 @@ func serveCommand(p Process) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "serve",
 		Short: "Run the broker",
-		Long: "Run the broker until SIGTERM or SIGINT. A second signal kills it.\n\n" +
+		Long: "Run the broker until SIGTERM or SIGINT. A second signal stops the broker immediately.\n\n" +
 			"By default, the broker listens only on tcp://localhost:1883 and ws://localhost:8083/mqtt.\n" +
 			"With --init, it serves a local network with TLS and passwords; see `myelin init`.\n" +
-			"Every flag can also be set in the file or as an environment variable: --limits-max-inflight is max_inflight in the\n" +
+			"Every flag can also be set in the configuration file or the environment: --limits-max-inflight is max_inflight in the\n" +
 			"limits section, or MYELIN_LIMITS_MAX_INFLIGHT. `myelin config check` validates all three. SIGHUP reloads the file.",
 		Example: "  myelin serve\n" +
 			"  myelin serve --init\n" +

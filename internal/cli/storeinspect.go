@@ -24,7 +24,7 @@ func storeCheckCommand(p Process) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "check [DIR]",
 		Short: "Verify the data directory",
-		Long: "Verify the data directory: all checksums and records, and whether all references between records are valid.\n" +
+		Long: "Verify all checksums, records and references between records in the data directory.\n" +
 			"Exit code 1: an error was found.\n\n" +
 			"With --json each line is an object of type fault (with file, or key and of, and what), and the last one is a summary.",
 		Example: "  myelin store check /var/lib/myelin",
@@ -142,7 +142,7 @@ func storeDumpCommand(p Process) *cobra.Command {
 			return dump(c.Context(), at, parts, secrets, c.OutOrStdout(), c.ErrOrStderr())
 		})
 	})
-	c.Flags().BoolVar(&parts.Sessions, "sessions", false, "dump sessions; without this flag or the next two, dump everything")
+	c.Flags().BoolVar(&parts.Sessions, "sessions", false, "dump sessions; without --sessions, --queues or --retained, dump everything")
 	c.Flags().BoolVar(&parts.Queues, "queues", false, "queued messages")
 	c.Flags().BoolVar(&parts.Retained, "retained", false, "dump retained messages")
 	c.Flags().BoolVar(&secrets, "secrets", false, "include the catalog: stored users with their password hashes, roles, tokens and keys")
@@ -187,7 +187,7 @@ func dump(ctx context.Context, dir string, parts disk.Parts, secrets bool, out, 
 	}
 	err = errors.Join(err, w.Flush(), v.Close())
 	if err == nil && empty && parts.ClientID != "" {
-		fmt.Fprintf(notes, "myelin: note: nothing was found for the client %q; --sessions alone lists all\n", parts.ClientID)
+		fmt.Fprintf(notes, "myelin: note: nothing was found for the client %q; --sessions alone lists all sessions\n", parts.ClientID)
 	}
 	if leftOut > 0 {
 		fmt.Fprintf(notes, "myelin: note: the dump omits %s with stored users, roles, tokens and keys; --secrets includes them\n",

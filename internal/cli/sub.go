@@ -54,7 +54,7 @@ func newSubscriber(p Process) *clientFlags {
 	c := &cobra.Command{
 		Use:   "sub",
 		Short: "Subscribe and print messages",
-		Long: "Subscribe to topics and print the messages, until -C, -W or a signal ends the command.\n" +
+		Long: "Subscribe to topics and print the messages, until -C, -W or a signal stops the command.\n" +
 			"If the connection is lost, the command reconnects and resubscribes. If the first connection fails, it exits.\n\n" +
 			"QoS 1 and 2 messages are acknowledged after they are printed. If the output is closed, the rest are redelivered to a\n" +
 			"client with -c and -i.\n" +
@@ -127,7 +127,7 @@ func (s *sub) register(c *cobra.Command) {
 	s.rows = 1000
 	g.Choice(&s.sort, []string{"topic", "rate"}, "sort", "", "sort order of the table")
 	g.Seconds(&s.interval, "interval", "", "table refresh interval")
-	Number(g, &s.rows, 1, 100_000, "topics", "", "maximum number of topics in the table; others are counted together")
+	Number(g, &s.rows, 1, 100_000, "topics", "", "maximum number of topics in the table; the rest are counted together")
 	g.excludeEach("watch", "verbose", "format", "json", "hex", "no-newline", "raw")
 }
 

@@ -46,7 +46,7 @@ func mapping[M ~map[string]V, V comparable](name, hint string, read func(*yaml.N
 		Read: func(file string, n *yaml.Node, getenv func(string) string) (any, Faults) {
 			all := M{}
 			if n.Kind != yaml.MappingNode {
-				return &all, Faults{{Where: file, Line: n.Line, What: name + ": expected names with values", Hint: "write {name: value}"}}
+				return &all, Faults{{Where: file, Line: n.Line, What: name + ": expected name-value pairs", Hint: "write {name: value}"}}
 			}
 			var invalid Faults
 			faults := yamlfile.Pairs(file, n, name, func(key, val *yaml.Node) {

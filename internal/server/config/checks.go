@@ -31,7 +31,7 @@ func checkData(v string) (what, hint string) {
 
 func checkClaim(v string) (what, hint string) {
 	if v == "" {
-		return "no claim specified", "write one such as sub"
+		return "no claim specified", "write a claim name such as sub"
 	}
 	return "", ""
 }
@@ -75,14 +75,14 @@ func checkWeb(v string) (what, hint string) {
 	u, err := url.Parse(v)
 	valid := err == nil && (u.Scheme == "http" || u.Scheme == "https") && u.Host != ""
 	if v != "" && !valid {
-		return fault.Quote(v) + " is not the URL of a web server", "write one such as https://id.example.com/keys"
+		return fault.Quote(v) + " is not the URL of a web server", "write a URL such as https://id.example.com/keys"
 	}
 	return "", ""
 }
 
 // checkPage accepts a URL to which a login link can be appended.
 func checkPage(v string) (what, hint string) {
-	const try = "write one such as https://mqtt.example.org"
+	const try = "write a URL such as https://mqtt.example.org"
 	if wrong, _ := checkWeb(v); wrong != "" {
 		return wrong, try
 	}
@@ -121,11 +121,11 @@ func checkOrigin(v string) (what, hint string) {
 func checkPath(v string) (what, hint string) {
 	u, err := url.Parse(v)
 	if err != nil || !strings.HasPrefix(v, "/") || u.Host != "" || u.EscapedPath() != v {
-		return fault.Quote(v) + " is not a path", "write it as in a URL, such as /mqtt, or /* for any"
+		return fault.Quote(v) + " is not a path", "write a URL path such as /mqtt, or /* for any path"
 	}
 	if i := strings.Index(v, "*"); i >= 0 && (i < len(v)-1 || v[i-1] != '/') {
 		return fault.Quote(v) + " has a * that does not follow the last slash",
-			"write /* for any path, or /devices/* for all that begin with /devices/"
+			"write /* for any path, or /devices/* for all paths that begin with /devices/"
 	}
 	return "", ""
 }

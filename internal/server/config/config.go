@@ -26,7 +26,7 @@ type Config struct {
 	// `ws://host:port/path` or `wss://host:port/path`. The default path is `/mqtt`; `/*` accepts any path. Without a
 	// host, the broker listens on all addresses; `localhost` means 127.0.0.1 and ::1. In the file, each entry is either
 	// a URL, or `url` plus the listener's own settings, such as a `tls` section. Repeat the flag for each URL, or
-	// separate URLs with commas in the environment. Both replace the list in the file, which replaces the default.
+	// separate URLs with commas in the environment. Either one overrides the list in the file and the default.
 	Listeners []Listener `key:"listeners" name:"listen"`
 	// Directory for sessions, their queues and retained messages. It is created with mode 0700. The default, and a
 	// relative path in the configuration file, are relative to that file's directory. A path in the environment or a

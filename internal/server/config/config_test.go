@@ -206,7 +206,7 @@ func TestInvalidQuotas(t *testing.T) {
 		"listeners:\n  - url: tcp://:0\n    quotas:\n      max_will_size: 0\n" +
 			"      max_inflight: 5000": "m.yaml:5: quotas.max_inflight: 5000 has no effect, because limits.max_inflight is 1024",
 		"quotas:\n  users:\n    a:\n" +
-			"      listener_bytes_in: 3": "m.yaml:4: listener_bytes_in is not for users or roles",
+			"      listener_bytes_in: 3": "m.yaml:4: listener_bytes_in cannot be set for users or roles",
 		"quotas:\n  users:\n    '':\n      max_inflight: 3": "m.yaml:3: section " +
 			"quotas: a user or role without a name",
 		"quotas:\n  roles:\n    a:\n      max_inflight: 3": "m.yaml:3: section " +

@@ -167,13 +167,13 @@ func (l *loader) checkTLS(o Fault, n *Listener) {
 			"set `cert` and `key` in the listener's or the top-level `tls` section, or use --tls-cert and --tls-key; "+
 				"or set `domains` in the `acme` section; or let the broker issue one with --tls-authority")
 	case slices.Contains(t.Cert, "") || slices.Contains(t.Key, ""):
-		bad("has a certificate or a key without a name", "name the file")
+		bad("has a certificate or key with an empty file name", "name the file")
 	case keys > 0 && keys != certs:
 		bad(fmt.Sprintf("has %d certificates and %d keys", certs, keys),
 			"give one key for each certificate, in the same order, or none if the keys are in the certificate files")
 	case responses > 0 && responses != certs:
 		bad(fmt.Sprintf("has %d certificates and %d OCSP responses", certs, responses),
-			`give one for each certificate, in the same order, "" where there is none`)
+			`give one response for each certificate, in the same order; use "" for a certificate without one`)
 	}
 	hasClientSettings := t.ClientCA != "" || len(t.CRL) > 0 || t.UsernameFrom != "" || t.ClientIDFrom != ""
 	switch {
@@ -185,7 +185,7 @@ func (l *loader) checkTLS(o Fault, n *Listener) {
 		bad("assigns roles to certificate users but does not take user names from certificates", "write `username_from: cn`")
 	case t.ClientCerts == "optional" && t.ClientIDFrom != "":
 		bad("takes client IDs from optional certificates: a client without one could use a device's ID",
-			"write `client_certs: required`, and another listener for clients without a certificate")
+			"write `client_certs: required`, and add another listener for clients without a certificate")
 	}
 	if t.MaxVersion < t.MinVersion {
 		bad("has a max_version below its min_version", "")

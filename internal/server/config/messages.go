@@ -95,7 +95,7 @@ func (r *messagesReader) checkFilter(at *yaml.Node, filter string) {
 	case parsed.Shared():
 		r.fault(at, quoted+" is a shared subscription", "write "+fault.Quote(parsed.Filter))
 	case strings.HasPrefix(filter, "$SYS/"), strings.HasPrefix(filter, broker.ForwardPrefix):
-		r.fault(at, quoted+" names topics that belong to the broker", try)
+		r.fault(at, quoted+" refers to topics reserved for the broker", try)
 	case earlier >= 0:
 		r.fault(at, quoted+" has no effect, because an earlier entry has "+fault.Quote(r.filters[earlier]),
 			"only the first matching entry applies: put the narrower entry first, or write `stamp` and `expire` in one entry")

@@ -105,8 +105,8 @@ func (l *loader) checkUser(u userSection) {
 	for _, k := range u.own.keys {
 		if strings.HasPrefix(k.Name, "quotas.listener_") {
 			_, name := k.Section()
-			l.fault(u.own.places[k.Name], name+" is not for users or roles",
-				"write it in section quotas, or in the listener's own: all clients of a listener share it")
+			l.fault(u.own.places[k.Name], name+" cannot be set for users or roles",
+				"write it in section quotas, or in the listener's quotas section: all clients of a listener share this limit")
 		}
 	}
 }

@@ -14,7 +14,7 @@ import (
 func checkURL(v string) (what, hint string) {
 	u, err := url.Parse(v)
 	if err != nil {
-		return "cannot read the URL " + fault.Quote(v), "write one such as tcp://127.0.0.1:1883"
+		return "cannot read the URL " + fault.Quote(v), "write a URL such as tcp://127.0.0.1:1883"
 	}
 	switch u.Scheme {
 	case "tcp", "tls", "ws", "wss":
@@ -45,7 +45,7 @@ func checkHostURL(v string, u *url.URL) (what, hint string) {
 			"wss": "wss://127.0.0.1:8084/mqtt",
 		}[u.Scheme]
 	case err != nil:
-		return fmt.Sprintf("port %s of %s is out of range", u.Port(), fault.Quote(v)), "write a port from 0 to 65535; 0 selects a free one"
+		return fmt.Sprintf("port %s of %s is out of range", u.Port(), fault.Quote(v)), "write a port from 0 to 65535; 0 selects a free port"
 	case u.User != nil || u.RawQuery != "" || u.Fragment != "":
 		return "a listener cannot have a user, query or fragment, but " + fault.Quote(v) + " does", "write only scheme, host, port and path"
 	case (u.Scheme == "tcp" || u.Scheme == "tls") && u.Path != "":

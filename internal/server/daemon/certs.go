@@ -35,7 +35,7 @@ func (d *daemon) openCerts() (stop func(), err error) {
 func openIssuer(c config.Config, log *slog.Logger) (certs.Issuer, error) {
 	switch acme := len(c.ACME.Domains) > 0; {
 	case acme && c.TLS.Authority:
-		return nil, fault.New("tls.authority and acme.domains both provide the certificates of listeners", "remove one of them")
+		return nil, fault.New("tls.authority and acme.domains both provide listener certificates", "remove one of them")
 	case acme:
 		return openACME(c, log)
 	case !c.TLS.Authority:

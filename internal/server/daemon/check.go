@@ -57,7 +57,7 @@ func checkTokens(file string) error {
 	if err == nil {
 		return nil
 	}
-	return fault.WithHint(err, cmp.Or(readable.Hint(file, err), "`myelin ctl token add` writes such lines"))
+	return fault.WithHint(err, cmp.Or(readable.Hint(file, err), "`myelin ctl token add` writes lines in the correct format"))
 }
 
 // checkOptions validates the broker's options.

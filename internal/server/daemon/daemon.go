@@ -282,11 +282,11 @@ func ListenHint(err error, flag string) error {
 	var noGroup user.UnknownGroupError
 	switch {
 	case errors.As(err, &noUser), errors.As(err, &noGroup):
-		hint = "set socket.owner to a local user or group: `user`, `user:group` or `:group`, or their numbers"
+		hint = "set socket.owner to a local user or group: `user`, `user:group` or `:group`, or their numeric IDs"
 	case neterror.Is(err, syscall.EADDRINUSE):
-		hint = "another program listens there; stop it, or choose another address with " + flag
+		hint = "another program is listening on this address; stop it, or choose another address with " + flag
 	case errors.Is(err, syscall.EACCES), errors.Is(err, syscall.EPERM):
-		hint = "this user may not listen there; ports below 1024 need root or the capability CAP_NET_BIND_SERVICE"
+		hint = "this user may not listen on this address; ports below 1024 need root or the capability CAP_NET_BIND_SERVICE"
 	case neterror.Is(err, syscall.EADDRNOTAVAIL):
 		hint = "this machine has no such address; `tcp://:1883` listens on all its addresses"
 	case errors.Is(err, syscall.ENOENT):

@@ -84,7 +84,7 @@ func DataHint(err error, dir string) error {
 	case errors.As(err, &used) && used.PID != 0:
 		hint = fmt.Sprintf("stop process %d, or %s", used.PID, otherData)
 	case errors.As(err, &used):
-		hint = "stop the program that uses it, or " + otherData
+		hint = "stop the program that uses the directory, or " + otherData
 	case errors.As(err, &format):
 		hint = format.Hint()
 	case errors.As(err, &damage):

@@ -98,7 +98,7 @@ func takeSockets(to []broker.Listener, c config.Config, env []string) error {
 		}
 	}
 	if err != nil {
-		return fault.WithHint(err, "write a listener with its address, or with `systemd: NAME`")
+		return fault.WithHint(err, "add a listener with the socket's address, or with `systemd: NAME`")
 	}
 	return nil
 }
