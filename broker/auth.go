@@ -8,7 +8,7 @@ import (
 
 // Authenticator decides who may connect. Auth is called for each CONNECT, and for each AUTH packet of an enhanced
 // authentication. It must return immediately, and call done exactly once, from any goroutine, before or after it
-// returns. Until then nothing is read from the client.
+// returns. Nothing is read from the client until done is called.
 type Authenticator interface {
 	Auth(r *AuthRequest, done func(AuthAnswer))
 }
@@ -35,7 +35,7 @@ type AuthRequest struct {
 	Data   []byte
 	// Reauthenticate means that the client is already connected and is reauthenticating [MQTT-4.12.1-1].
 	Reauthenticate bool
-	// State is the State of the last answer in this authentication, or nil.
+	// State is the State of the previous answer in this authentication, or nil.
 	State any
 }
 
@@ -59,7 +59,7 @@ type AuthAnswer struct {
 	State any
 	// Grant becomes Client.Grant. It can tell the Authorizer what the credentials allow. The broker does not use it.
 	Grant any
-	// Proof becomes Client.Proof. It can remind a Revalidator why the client was accepted. The broker does not use it.
+	// Proof becomes Client.Proof. It can tell a Revalidator why the client was accepted; the broker ignores it.
 	Proof any
 	// Expires is when the credentials expire. The client is then disconnected with reason code 0xA0, unless it has
 	// reauthenticated. Zero means never.
@@ -73,8 +73,8 @@ type Action uint8
 const (
 	Publish Action = iota
 	Subscribe
-	// Receive means that a message is about to be delivered to the client. Only a ReadFilter is asked about it. The
-	// answer applies to all messages with this topic until Epoch changes, unless Once is set. Later and Unavailable
+	// Receive means that a message is about to be delivered to the client. This action is used only with a ReadFilter.
+	// The answer applies to all messages with this topic until Epoch changes, unless Once is set. Later and Unavailable
 	// count as Deny. Access must not call the broker, and Client.TLS returns nil.
 	Receive
 )
@@ -132,7 +132,7 @@ type AccessRequest struct {
 	// the current connection.
 	Recheck bool
 
-	// Rule names the deciding rule, for the log.
+	// Rule names the rule that determined the answer, for logging.
 	Rule string
 	// Once makes the answer apply to this message only.
 	Once bool

@@ -9,8 +9,8 @@ import (
 // ErrInMemory is returned by Backup if the broker keeps everything in memory.
 var ErrInMemory = errors.New("everything is in memory, so there is nothing to back up")
 
-// Backup copies the data directory to dir while the broker runs. dir must not exist or must be empty. It can be the
-// DataDir of another broker, and contains everything that was accepted before the call.
+// Backup copies the data directory to dir while the broker runs. dir must not exist or must be empty. The copy contains
+// everything accepted before the call, and can be the DataDir of another broker.
 //
 // Files are linked where the file system supports it, so a copy on the same disk initially needs little space. On
 // error, no copy is left. ctx is checked only before the backup starts.

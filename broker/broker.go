@@ -120,7 +120,7 @@ var (
 )
 
 // New creates a broker and loads its data directory. The listeners are opened by Serve. If you do not call Serve, call
-// Close, because New starts goroutines. If options are invalid, the error lists all of them.
+// Close, because New starts goroutines. The error lists all invalid options.
 func New(o Options) (*Broker, error) {
 	if err := o.Validate(); err != nil {
 		return nil, fmt.Errorf("check options: %w", err)

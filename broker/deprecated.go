@@ -72,8 +72,8 @@ func (b *Broker) Rejudge() { b.Reauthorize() }
 // Deprecated: use RevalidateClients.
 func (b *Broker) Review() { b.RevalidateClients() }
 
-// RecheckUsers checks the credentials and the subscriptions of connected clients again, if changed returns true for
-// their user name.
+// RecheckUsers rechecks the credentials and subscriptions of each connected client for whose user name the function
+// changed returns true.
 //
 // Deprecated: use RevalidateClients and Reauthorize.
 func (b *Broker) RecheckUsers(changed func(username string) bool) {

@@ -20,23 +20,23 @@
 //
 // # Listeners
 //
-// A [Listener] speaks TCP, TLS, WebSocket or a Unix socket. [Broker.Serve] opens Options.Listeners, and [Broker.Listen]
+// A [Listener] uses TCP, TLS, WebSocket or a Unix socket. [Broker.Serve] opens Options.Listeners, and [Broker.Listen]
 // opens more. To share a port with an HTTP server, have that server proxy one path to a WebSocket listener, as in the
 // Listener example.
 //
 // # Authentication and authorization
 //
 // By default every client may connect, publish and subscribe. An [Authenticator] decides who may connect, and an
-// [Authorizer] who may use which topics; both have an example. After changing their rules, call
+// [Authorizer] decides who may use which topics; see their examples. After changing their rules, call
 // [Broker.RevalidateClients] and [Broker.Reauthorize] to apply them to connected clients. A [Quota] limits rates and
 // sizes.
 //
 // # Events and statistics
 //
-// [Events] has a callback for each change in a client's state and for each lost message. [Broker.Observe] follows every
-// message, and [Broker.Tap] every packet. [Broker.Stats] returns the counters, [Broker.Sessions] lists the clients, and
-// [Broker.Healthy] and [Broker.Ready] answer health checks. [Broker.RecentFailures] and [Broker.RecentLosses] explain
-// why a client or a message is missing.
+// [Events] has a callback for each change in a client's state and for each lost message. [Broker.Observe] reports every
+// message, and [Broker.Tap] reports every packet. [Broker.Stats] returns the counters, [Broker.Sessions] lists the
+// clients, and [Broker.Healthy] and [Broker.Ready] answer health checks. [Broker.RecentFailures] and
+// [Broker.RecentLosses] explain why a client or a message is missing.
 //
 // # Callbacks must not block
 //

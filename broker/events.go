@@ -51,7 +51,7 @@ type Events struct {
 	Disconnected func(c *Client, code packet.Reason, err error)
 	// Refused is called for a connection that closes without a successful CONNACK.
 	Refused func(address string, code packet.Reason, err error)
-	// SessionEnded is called when a session has ended, with everything that was queued in it.
+	// SessionEnded is called when a session has ended and its queued messages are discarded.
 	SessionEnded func(clientID string)
 	// Subscribed and Unsubscribed are called for each filter.
 	Subscribed   func(c *Client, filter string, qos packet.QoS)

@@ -176,7 +176,7 @@ func (b *Broker) forwardMessage(topic string, payload []byte) (*packet.Publish, 
 // Now returns the time of the broker's own clock, which does not jump when the wall clock is set.
 func (f *Forward) Now() time.Time { return time.Unix(0, f.b.now()) }
 
-// Oldest returns the second in which the oldest message of the queue arrived, or the zero time.
+// Oldest returns the arrival time of the oldest queued message, to the second, or the zero time.
 func (f *Forward) Oldest() (at time.Time) {
 	// Check the window first, because a store in memory no longer has the messages that are in flight.
 	_ = f.b.UnacknowledgedMessages(f.id, func(m UnacknowledgedMessage) bool {

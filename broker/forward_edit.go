@@ -151,8 +151,8 @@ func (p forProgram) SetForwardNotes(ctx context.Context, id, notes string) error
 	})
 }
 
-// Held reports whether this broker currently holds the forward. A node of a cluster holds a forward from an edit until
-// it leaves or loses the forward. A single broker holds every forward that has a session.
+// Held reports whether this broker currently holds the forward. A cluster node holds a forward from the time it edits
+// the forward until it calls Leave or loses the forward. A single broker holds every forward that has a session.
 func (f *Forward) Held() bool { return f.b.shape.holdsForward(f) }
 
 // Leave lets other nodes take the forward.

@@ -157,8 +157,8 @@ type SubscribeOptions struct {
 }
 
 // Subscribe calls f for every message that matches the filter. The calls are made one at a time, from a goroutine that
-// belongs to the subscription. f may keep and change the message. As for a client with a clean session, messages wait
-// in a queue if they arrive faster than f handles them. Message.Retain is the flag set by the publisher.
+// belongs to the subscription. f may keep and change the message. Messages that arrive faster than f handles them are
+// queued, as they are for a client with a clean session. Message.Retain is the flag set by the publisher.
 //
 // Call Subscription.Close to end the subscription. Closing the broker also ends it, but only after f has received the
 // queued messages. Broker.Close does not wait for these calls; to wait for them, call Subscription.Close afterwards.

@@ -19,8 +19,8 @@ import (
 //	Message func() *packet.Message
 type RetainedInfo = snapshot.RetainedInfo
 
-// RetainedLevel is a node in the tree of topics that have retained messages. Its Place method returns its position
-// among its siblings, for Broker.RetainedLevels.
+// RetainedLevel is a node in the tree of topics that have retained messages. The Place method returns the node's
+// position among its siblings, for Broker.RetainedLevels.
 //
 //	Topic   string        // the topic name up to this level
 //	Topics  int           // number of retained messages at or below this topic
@@ -91,7 +91,7 @@ func (b *Broker) ClearRetained(ctx context.Context, topics []string) error {
 	return nil
 }
 
-// Queues reports the queues of all sessions. Top has at most limit sessions, and at most 10,000. The broker keeps
+// Queues reports the queues of all sessions. Top lists up to limit sessions, capped at 10,000. The broker keeps
 // running, so the report is not an atomic snapshot.
 func (b *Broker) Queues(order QueueOrder, limit int) QueueReport {
 	return snapshot.Queues(b.directory.eachQueue, order, limit)

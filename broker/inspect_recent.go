@@ -48,10 +48,10 @@ const (
 	ClientSubscribed ActivityKind = recent.ClientSubscribed
 	// ClientResubscribed has the filter of a subscription that already existed in Topic, and QoS.
 	ClientResubscribed ActivityKind = recent.ClientResubscribed
-	// ClientUnsubscribed has the filter in Topic. Code is NotAuthorized if the ACL suspended it, and
+	// ClientUnsubscribed has the filter in Topic. Code is NotAuthorized if the ACL suspended the subscription, and
 	// AdministrativeAction if an operator removed it.
 	ClientUnsubscribed ActivityKind = recent.ClientUnsubscribed
-	// MessageInvalid is a PUBLISH that makes the broker close the connection. It has Topic, which may be invalid.
+	// MessageInvalid is a PUBLISH that makes the broker close the connection. Topic is set, but may be invalid.
 	MessageInvalid ActivityKind = recent.MessageInvalid
 	// MessagePublished is a message or a will that has passed all checks. It has Topic, QoS, Retain, Empty, Dup,
 	// PacketID, Checksum and Sampled.
@@ -120,7 +120,7 @@ const (
 	RememberedMessages = recent.MessagesPerTopic
 	// RememberedLosses is the maximum number of entries that RecentLosses returns, one for each client and reason.
 	RememberedLosses = recent.MaxLosses
-	// RememberedBytes is how many bytes of a client's text the broker keeps in its lists of recent events.
+	// RememberedBytes is the maximum length, in bytes, of a client-supplied string in the lists of recent events.
 	RememberedBytes = recent.TextBytes
 )
 

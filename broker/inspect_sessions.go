@@ -16,14 +16,14 @@ import (
 type SessionInfo struct {
 	ClientID  string
 	Connected bool
-	// Since is when the current connection started, or when the last one closed.
+	// Since is when the current connection was opened, or when the last connection was closed.
 	Since time.Time
-	// Expiry is how many seconds the session outlives its connection; 0xFFFFFFFF means forever.
+	// Expiry is how many seconds the session is kept after its connection closes; 0xFFFFFFFF means forever.
 	Expiry        uint32
 	Subscriptions int
 	Queued        int   // messages waiting to be sent
 	Inflight      int   // messages that were sent but not fully acknowledged
-	Bytes         int64 // topics and payloads of both
+	Bytes         int64 // topics and payloads of Queued and Inflight
 
 	// The remaining fields describe the connection, and are zero if there is none. As an exception, Username is also
 	// set for an offline client if a UserKeeper knows the user.

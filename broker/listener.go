@@ -14,15 +14,15 @@ type Listener struct {
 	// path is /mqtt. Port 0 picks a free port.
 	URL string
 	// Open is a listener that is already open: a socket passed by systemd, a wrapper, or a source of in-memory pipes.
-	// Its connections must support deadlines. URL still determines which protocol the broker speaks on them, so the
-	// result of tls.NewListener needs tcp or ws, and hides client certificates from the broker. The broker closes Open.
+	// Its connections must support deadlines. URL still determines the protocol, so a listener from tls.NewListener
+	// needs the tcp or ws scheme, and hides client certificates from the broker. The broker closes Open.
 	Open net.Listener
 	// Access restricts who may connect. Broker.Reload changes it for every listener with this URL, and
 	// Broker.RevalidateClients disconnects clients whose addresses it no longer allows.
 	Access Access
 	// Socket sets the permissions of a Unix socket.
 	Socket Socket
-	// TLS is required for tls and wss, and not allowed for other schemes. Use its GetConfigForClient to replace
+	// TLS is required for tls and wss, and not allowed for other schemes. Use GetConfigForClient to replace
 	// certificates while the broker runs. When the verified certificate of a client expires, the client is disconnected
 	// with reason code 0xA0.
 	TLS *tls.Config
@@ -78,7 +78,7 @@ type Access struct {
 	// RatePerAddr is the maximum number of new connections per second from one address. 0: no limit.
 	RatePerAddr float64 `key:"rate_per_address,whole" range:"0..1073741824"`
 	// Proxies lists the addresses and networks of proxies. Their connections must start with a PROXY protocol header
-	// (version 1 or 2) containing the client's address. Headers from other addresses are invalid.
+	// (version 1 or 2) containing the client's address. A PROXY header from any other address is invalid.
 	Proxies []netip.Prefix `key:"proxies"`
 	// HTTPProxies lists the addresses and networks of proxies that read WebSocket upgrades and append the client's
 	// address to `X-Forwarded-For`. That header is ignored from other addresses, and from addresses that are also in

@@ -16,7 +16,7 @@ type Load = overload.Level
 
 // The load levels.
 const (
-	// Normal: everyone may connect.
+	// Normal: new connections are accepted.
 	Normal Load = overload.Normal
 	// Crowded: new clients have to wait for a TLS handshake, for their password to be checked, or for their turn to
 	// send a CONNECT. No client is refused yet, because a flood of silent connections could then lock everyone out.

@@ -11,11 +11,11 @@ type Observation struct {
 	// Why is the reason the message was lost. It is set only for Lost and Refused.
 	Why DropReason
 	// ClientID is the publisher of a message that was Published or Refused, and otherwise the subscriber. It is empty
-	// if the broker or the program published the message, and if the loss affects no particular session.
+	// if the broker or the embedding program published the message, or if a loss affects no particular session.
 	ClientID string
 	// Message is valid until the observer returns. For a lost message it may be incomplete. If the message was only on
-	// disk, Message is nil, or in a cluster lacks its payload. The payload is also missing if the message was sent
-	// before Observe was called, and was still unacknowledged when its session ended.
+	// disk, Message is nil or, in a cluster, has no payload. The payload is also missing if the message was sent before
+	// Observe was called, and was still unacknowledged when its session ended.
 	Message *packet.Publish
 }
 

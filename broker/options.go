@@ -52,8 +52,8 @@ const (
 
 // Options configure a Broker. The zero value of each field selects its default.
 //
-// A field with the tag key is also a setting of `myelin serve`. The first paragraph of its comment documents both; a
-// configuration file writes 0 for -1. The tags say:
+// A field with the tag key is also a setting of `myelin serve`. The first paragraph of its comment documents both;
+// where Go uses -1, a configuration file uses 0. The tags are:
 //
 //	key:"limits.memory"  the name of the setting
 //	default:"64MiB"      the value that replaces 0
@@ -87,11 +87,11 @@ type Options struct {
 	// an eighth of the limit.
 	ReservedFiles int `reload:"-"`
 	// ConnectTimeout is the timeout for receiving a complete CONNECT on a new connection. It applies separately to the
-	// client's part of a TLS handshake and to the CONNECT.
+	// client's side of the TLS handshake and to the CONNECT.
 	ConnectTimeout time.Duration `key:"limits.connect_timeout" default:"10s" range:"10ms..1h" reload:"restart"`
-	// MaxConnecting is the maximum number of connections awaiting a CONNACK, across all listeners. Once half are in
-	// use, silent connections get only a fifth of ConnectTimeout. At the limit, new connections wait. 0: 10000, but at
-	// most a quarter of the file descriptors.
+	// MaxConnecting is the maximum number of connections awaiting a CONNACK, across all listeners. Once half of this
+	// limit is reached, silent connections time out after a fifth of ConnectTimeout. At the limit, new connections
+	// wait. 0: 10000, but at most a quarter of the file descriptors.
 	MaxConnecting int `key:"limits.max_connecting" range:"0..1073741824" reload:"restart"`
 	// MaxConnectingBytes is the memory limit for data from all connections awaiting a CONNACK. A connection that would
 	// exceed it is closed.
@@ -99,9 +99,9 @@ type Options struct {
 	// MaxHandshakes is the maximum number of concurrent TLS handshakes, which use about 50 KB each. Additional
 	// handshakes wait. The limit is kept below MaxConnecting. 0: scales with memory (1024 at 512 MiB, up to 4096).
 	MaxHandshakes int `key:"limits.max_handshakes" range:"0..1048576" reload:"restart"`
-	// MaxPacketSize is the maximum size of a packet from a client, including the fixed header. MQTT 5 clients are told
-	// the limit and are disconnected if they exceed it. An oversized message from an older client is acknowledged and
-	// dropped, because the client would otherwise resend it forever.
+	// MaxPacketSize is the maximum size of a packet from a client, including the fixed header. The limit is announced
+	// to MQTT 5 clients, which are disconnected if they exceed it. An oversized message from an older client is
+	// acknowledged and dropped, because the client would otherwise resend it forever.
 	MaxPacketSize int `key:"limits.max_packet_size,bytes" default:"16MiB" range:"16..268435455" go:"0..268435460"`
 	// MaxPayloadSize is the maximum payload size of a message from a client. Larger messages are acknowledged (MQTT 5:
 	// reason code 0x97) and dropped. 0: only the packet size is limited.
@@ -112,10 +112,10 @@ type Options struct {
 	// MaxConnectSize is the maximum packet size for a client awaiting its CONNACK. MaxPacketSize also applies.
 	MaxConnectSize int `key:"limits.max_connect_packet,bytes" default:"128KiB" range:"16..268435455"`
 	// MaxKeepAlive is the maximum keep-alive interval, in whole seconds. MQTT 5 clients that request a longer interval
-	// or no keep-alive are told to use this value; for older clients it is enforced. 0: use the client's value.
+	// or no keep-alive are assigned this value; for older clients it is enforced. 0: use the client's value.
 	MaxKeepAlive uint16 `key:"limits.max_keep_alive,seconds" range:"0..18h12m15s"`
-	// ReceiveMaximum is the maximum number of unacknowledged QoS 1 and 2 messages from a client to the broker. MQTT 5
-	// clients are told the limit and must respect it.
+	// ReceiveMaximum is the maximum number of unacknowledged QoS 1 and 2 messages from a client to the broker. The
+	// limit is announced to MQTT 5 clients, which must respect it.
 	ReceiveMaximum uint16 `key:"limits.receive_maximum" default:"1024" range:"1..65535"`
 	// MaxInflight is the maximum number of unacknowledged QoS 1 and 2 messages from the broker to a client. The
 	// client's own receive maximum can be lower.
@@ -138,15 +138,15 @@ type Options struct {
 	// MaxWillSize is the maximum payload size of a will. Clients with a larger will are refused (MQTT 5: reason code
 	// 0x95). 0: only the size of the CONNECT is limited.
 	MaxWillSize int `key:"limits.max_will_size,bytes" range:"0..268435455"`
-	// MaxReconnects is the burst of connections allowed per client ID, on top of one per second. Beyond that, each
-	// connection is delayed by one second. At twice this number, connections are refused (MQTT 5: reason code 0x9F). A
-	// connection counts only if it replaces another, as when two devices share a client ID, or if it arrives while
-	// clients are waiting to connect. -1: no limit.
+	// MaxReconnects is the number of connections allowed in a burst per client ID, in addition to one per second.
+	// Beyond that, each connection is delayed by one second. At twice this number, connections are refused (MQTT 5:
+	// reason code 0x9F). A connection counts only if it replaces another, as when two devices share a client ID, or if
+	// it arrives while clients are waiting to connect. -1: no limit.
 	MaxReconnects int `key:"limits.max_reconnects" default:"300" range:"0..1073741824" go:"-1.."`
 	// MaxSubscriptions is the maximum number of subscriptions per client. 0: no limit.
 	MaxSubscriptions int `key:"limits.max_subscriptions" range:"0..1073741824"`
 	// MaxSessionExpiry is the maximum time to keep the session of an offline client, in whole seconds. MQTT 5 clients
-	// that request more are told the limit. 0: use the client's value.
+	// that request a longer time are notified of the limit. 0: use the client's value.
 	MaxSessionExpiry uint32 `key:"limits.max_session_expiry,seconds" range:"0..1193046h28m14s"`
 	// MaxOutboundBytes is the maximum number of bytes waiting to be written to a connection. Above this limit, QoS 0
 	// messages are dropped and counted; QoS 1 and 2 messages stay in the queue.
@@ -156,7 +156,7 @@ type Options struct {
 
 	// Queue limits the messages queued for sessions.
 	Queue QueueOptions `section:"queue" reload:"restart"`
-	// Quotas set rate limits and lower the limits above, for some or all clients.
+	// Quotas set rate limits, and stricter values for the limits above, for some or all clients.
 	Quotas []Quota
 	// Shared says which member of a shared subscription receives a message: `round_robin` (each in turn), `random`,
 	// `sticky` (always the same member for a given publisher) or `least_inflight` (the member with the fewest messages
@@ -174,8 +174,8 @@ type Options struct {
 	// the time it is published.
 	Sparkplug bool `key:"sparkplug" reload:"restart"`
 
-	// DataDir is the directory for sessions, their queues and retained messages. It is created with mode 0700. Default:
-	// they are kept in memory.
+	// DataDir is the directory for sessions, their queues and retained messages. It is created with mode 0700. By
+	// default, all of these are kept in memory.
 	DataDir string `reload:"restart"`
 	// Durability is what an acknowledgement guarantees if DataDir is set. "fsync", the default: the message is on disk.
 	// "async": it will be on disk within a second. "memory": DataDir is not used, and nothing survives a restart.
@@ -183,14 +183,14 @@ type Options struct {
 
 	// MinFreeDisk is the minimum free space on the data directory's disk. Below it, the disk counts as full, and QoS 1
 	// and 2 messages that must be stored are refused (MQTT 5: reason code 0x97) until free space is 25% above this
-	// value. 0: 64 MiB, but at most an eighth of the disk. In a cluster, 0 means 256 MiB, and a node stops below an
-	// eighth of the value.
+	// value. 0: 64 MiB, but at most an eighth of the disk. In a cluster, 0 means 256 MiB, and a node stops if free
+	// space falls below an eighth of the value.
 	//
 	// If it is negative, the disk counts as full only when a write fails.
 	MinFreeDisk int64 `key:"disk.min_free,bytes" range:"0..1048576GiB" go:".." reload:"restart"`
 	// SaveInterval is the maximum delay before retained and queued QoS 0 messages are written to disk. No client waits
-	// for these writes, so they are batched to reduce SD card wear. A crash can lose one interval's messages. This
-	// setting has no effect in a cluster. -1: write immediately.
+	// for these writes, so they are batched to reduce SD card wear. A crash can lose up to one interval of messages.
+	// This setting has no effect in a cluster. -1: write immediately.
 	SaveInterval time.Duration `key:"disk.save_interval,seconds" default:"1m" range:"0..24h" go:".." reload:"restart"`
 
 	// SysInterval is the interval between updates of the $SYS/broker/ topics. In a configuration, use whole seconds.
@@ -227,7 +227,7 @@ type Options struct {
 	// 0x80 if a PUBACK cannot carry it. OnPublish is called from several goroutines, mostly event loops. It must return
 	// immediately, and must not call the broker.
 	OnPublish func(c *Client, m *Message) packet.Reason `reload:"-"`
-	// Events are called when something happens.
+	// Events holds the callbacks for broker events.
 	Events Events `reload:"-"`
 	// Logger receives a line for each refused connection or packet, and for each reason for dropping a client's
 	// messages. Default: slog.Default().
@@ -275,7 +275,7 @@ type QueueOptions struct {
 	// for a connected client may exceed the default while memory and disk space allow. -1: no limit.
 	MaxMessages int `key:"max_messages" default:"10000" range:"0..1073741824" go:"-1.."`
 	// MaxBytes is the maximum total size of the messages queued for a client, counting topics and payloads. If unset, a
-	// burst may also exceed this default. -1: no limit.
+	// burst may exceed the default size too. -1: no limit.
 	MaxBytes int `key:"max_bytes,bytes" default:"32MiB" range:"0..1024GiB" go:"-1.."`
 	// TotalMessages is the maximum number of messages queued across all persistent sessions. At the limit,
 	// `drop_oldest` drops from the longest queue; the other policies exempt connected clients. Messages in memory for
@@ -291,9 +291,9 @@ type QueueOptions struct {
 	// Policy is the action when a queue is full: drop the oldest message, drop the new message, or refuse the publish
 	// (MQTT 5: reason code 0x97).
 	Policy QueuePolicy `key:"policy" default:"drop_oldest" words:"drop_oldest drop_new refuse"`
-	// MinRate is the minimum rate, in messages per second, at which a connected subscriber must receive for publishers
-	// to wait while they fill its queue at QoS 1 or 2. A message over 1 KiB counts once per KiB. A slower subscriber
-	// delays publishers for at most ten seconds. 0: publishers never wait for subscribers.
+	// MinRate is the minimum delivery rate for backpressure, in messages per second. Publishers that fill a connected
+	// subscriber's queue at QoS 1 or 2 wait if it receives at least this fast. A message over 1 KiB counts once per
+	// KiB. A slower subscriber delays publishers for at most ten seconds. 0: publishers never wait for subscribers.
 	//
 	// -1 means the same as 0.
 	MinRate int `key:"min_rate" range:"0..1000000" go:"-1..1000000"`
@@ -303,7 +303,7 @@ type QueueOptions struct {
 
 // RetainOptions limit the retained messages.
 type RetainOptions struct {
-	// Disabled refuses retained messages. MQTT 5 clients are told in the CONNACK.
+	// Disabled refuses retained messages. This is announced to MQTT 5 clients in the CONNACK.
 	Disabled bool
 	// MaxMessages is the maximum number of retained messages. Additional messages are delivered but not retained. 0: as
 	// many as the memory limit allows.

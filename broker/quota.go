@@ -14,8 +14,8 @@ type Quota struct {
 	// that is a RoleProvider, or a Client.Grant with a method `Roles() []string`. The first matching Quota in
 	// Options.Quotas applies to each client.
 	Users, Roles, Listeners []string
-	// Client applies to each client, User to all clients with the same user name combined, and Listener to all clients
-	// of a listener combined.
+	// Client limits each client individually. User limits the total for all clients with the same user name, and
+	// Listener limits the total for all clients of a listener.
 	Client   Rates `prefix:"client_" whose:"a client"`
 	User     Rates `prefix:"user_" whose:"all clients of one user name together"`
 	Listener Rates `prefix:"listener_" whose:"all clients of one listener together"`
@@ -31,12 +31,12 @@ type Rates struct {
 	// MessagesIn is the maximum number of messages per second from the clients. Bursts of up to one second's worth are
 	// allowed. 0: no limit.
 	MessagesIn float64 `key:"messages_in,whole" range:"0..1099511627776"`
-	// BytesIn is the maximum number of bytes per second from the clients, applied in the same way.
+	// BytesIn is the maximum number of bytes per second from the clients, enforced like the message rate.
 	BytesIn float64 `key:"bytes_in,bytes" range:"0..1024GiB"`
 	// MessagesOut is the maximum number of messages per second to the clients. Excess messages wait in the client's
 	// queue, or are dropped if they are QoS 0.
 	MessagesOut float64 `key:"messages_out,whole" range:"0..1099511627776"`
-	// BytesOut is the maximum number of message bytes per second to the clients, applied in the same way.
+	// BytesOut is the maximum number of message bytes per second to the clients, enforced like the message rate.
 	BytesOut float64 `key:"bytes_out,bytes" range:"0..1024GiB"`
 }
 

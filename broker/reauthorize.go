@@ -17,8 +17,8 @@ import (
 // returns before the checks are complete.
 //
 // A subscription that is now denied is suspended until it is allowed again, and its queued messages are not delivered.
-// Neither are queued messages of a subscription that the client has removed. Offline clients are checked when they
-// reconnect. A will is checked against the rules in force when it is due.
+// Queued messages of a subscription that the client has removed are not delivered either. Offline clients are checked
+// when they reconnect. A will is checked against the rules in force when it is due.
 func (b *Broker) Reauthorize() {
 	if b.options().Authorizer == nil {
 		return

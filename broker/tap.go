@@ -29,16 +29,16 @@ type TapEvent struct {
 	// are omitted.
 	To         []Recipient
 	Recipients int
-	// Absent lists up to the first 100 sessions that miss a MessageRouted because the client is offline and the message
-	// or subscription is QoS 0.
+	// Absent lists the first 100 sessions that do not receive a MessageRouted because the client is offline and the
+	// message or subscription is QoS 0.
 	Absent []string
-	// Elsewhere lists up to the first 100 subscribers that are not connected to this cluster node. The ACL may still
+	// Elsewhere lists the first 100 subscribers that are not connected to this cluster node. The ACL may still
 	// exclude them.
 	Elsewhere []RemoteSubscriber
 	// QoS and Retain describe the message of a MessageRouted.
 	QoS    packet.QoS
 	Retain bool
-	// Will means that the message of a MessageRouted is the will of Client, of which only ID is known.
+	// Will means that the message of a MessageRouted is the will of Client. Only Client.ID is then known.
 	Will bool
 	// Err is why a packet cannot be parsed, the store refused a message, or a connection closed.
 	Err error
@@ -85,9 +85,9 @@ type RemoteSubscriber = event.RemoteSubscriber
 // maxRecipients is the maximum length of each list of subscribers in a TapEvent.
 const maxRecipients = 100
 
-// Tap calls f for all packets of all clients, and for the path of their messages, until stop is called; calls in
-// progress may finish later. The packets include passwords and payloads. f may be called from any goroutine, must
-// return immediately, and must not call the broker. Without a tap there is no overhead.
+// Tap calls f for every packet of every client, and for each step in handling their messages, until stop is called;
+// calls in progress may finish later. The packets include passwords and payloads. f may be called from any goroutine,
+// must return immediately, and must not call the broker. Without a tap there is no overhead.
 func (b *Broker) Tap(f func(*TapEvent)) (stop func()) {
 	return b.events.Read(func(e event.Event) { f(newTapEvent(&e)) }, slices.Collect(maps.Keys(tapKinds))...)
 }

@@ -28,8 +28,8 @@ type UserState uint8
 const (
 	// UserExists means that nothing changes.
 	UserExists UserState = iota
-	// UserMissing means that the user may come back. Its sessions stay, but wills that become due in the meantime are
-	// not published. The broker asks again every few seconds.
+	// UserMissing means that the user is missing but may return. Its sessions stay, but wills that become due in the
+	// meantime are not published. The broker asks again every few seconds.
 	UserMissing
 	// UserDeleted ends the user's sessions.
 	UserDeleted

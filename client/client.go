@@ -305,11 +305,11 @@ type Stats struct {
 	Duplicates            uint64 // repeated QoS 2 messages that were suppressed
 	Unwanted              uint64 // messages without a handler that were discarded; see Options.OnMessage
 	Undecryptable         uint64 // messages that Options.Encryption refused
-	// Dropped counts messages that failed with ErrDropped, ErrExpired, ErrTooLong or ErrUndeliverable, QoS 0 messages
-	// lost with their connection or beyond the limit of Options.Inbox, received messages above Options.MaxPacket, and
+	// Dropped counts messages that failed with ErrDropped, ErrExpired, ErrTooLong or ErrUndeliverable; QoS 0 messages
+	// lost on disconnection or over the Options.Inbox limit; received messages larger than Options.MaxPacket; and
 	// received messages whose handlers had not run when the client or their session ended.
 	Dropped uint64
-	// Queued, Inflight and Unhandled are current values: messages waiting to be sent, acknowledged and handled.
+	// Queued, Inflight and Unhandled count the messages currently waiting to be sent, acknowledged and handled.
 	Queued, Inflight, Unhandled int
 	// Unclaimed is the current number of messages waiting for a call to Subscribe; see Options.OnMessage.
 	Unclaimed int

@@ -20,7 +20,7 @@ var errDisconnectNotSent = errors.New("DISCONNECT was not sent, so the server ta
 // sends DISCONNECT even if ctx is done; see DisconnectWith.
 //
 // With Options.SessionExpiry and without Options.Inline, Disconnect first lets the running handler finish, so that the
-// server does not repeat its message. Later QoS 1 and 2 messages stay in the session. The handler has up to
+// server does not redeliver the message. Later QoS 1 and 2 messages stay in the session. The handler has up to
 // Options.AckTimeout, but only one more second once ctx is done.
 func (c *Client) Disconnect(ctx context.Context) error {
 	if c.o.SessionExpiry != 0 {

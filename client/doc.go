@@ -8,8 +8,8 @@
 //		client.Filter("sensors/#", 1))
 //	_, err = c.Publish(ctx, &client.Message{Topic: "sensors/7", Payload: []byte("21.5"), QoS: 1})
 //
-// Each client runs one goroutine that connects and reads, and one that writes. A third runs while messages wait for
-// handlers.
+// Each client runs one goroutine that connects and reads, and one that writes. A third goroutine runs while messages
+// are waiting for handlers.
 //
 // To read the source, start with Options in options.go and Client in client.go. run.go manages connections, write.go
 // sends and read.go receives. dispatch.go calls the handlers, and backlog.go limits their backlog. File, in file.go, is

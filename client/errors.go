@@ -18,7 +18,7 @@ var (
 	ErrQueueFull = errors.New("queue is full")
 	// ErrInboxFull is returned by a call whose answer from the server cannot arrive: either the client would first have
 	// to read more messages than Options.Inbox allows, or the server's window is full (see Client.Request). A message
-	// or request that the client has accepted is still sent, as it is when a context is done.
+	// or request that the client has accepted is still sent, just as when the context is done.
 	ErrInboxFull = errors.New("too many messages wait for handlers")
 	// ErrDropped is the result of a queued message that was replaced by a newer one; see Options.QueueFull.
 	ErrDropped = errors.New("dropped from a full queue")
@@ -29,7 +29,7 @@ var (
 	// ErrUndeliverable is the result of a QoS 1 or 2 message that keeps making the server close the connection. With
 	// MQTT 3.1.1, a network that keeps failing during a large message can also cause it.
 	ErrUndeliverable = errors.New("the server closes the connection whenever it gets this message")
-	// ErrKeepAlive closes a connection whose server did not answer a PINGREQ in time.
+	// ErrKeepAlive means that the connection was closed because the server did not answer a PINGREQ in time.
 	ErrKeepAlive = errors.New("no answer to PINGREQ")
 	// ErrUnsupported is returned for a feature that the server's CONNACK declared unavailable.
 	ErrUnsupported = errors.New("not supported by the server")

@@ -97,7 +97,7 @@ func (f *File) Load() (State, error) {
 }
 
 // Commit implements Store. Records of less than 16 MiB in total are stored atomically. After a file system error every
-// further call returns that error until the directory is opened again. Invalid records are rejected without a change.
+// further call returns that error until the directory is opened again. Invalid records are rejected, not stored.
 func (f *File) Commit(records []Record) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -59,12 +59,12 @@ type Options struct {
 	// whichever is lower. MQTT 5.0 only. The client tolerates a server that sends more, as Mosquitto 2.0.11 does, up to
 	// 65,535 messages and the limits of Inbox.
 	ReceiveMaximum uint16
-	// MaxInflight limits the unacknowledged QoS 1 and 2 messages that this client sends, in addition to the
-	// server's limit. 0 means 1024. Before MQTT 5.0, where the server cannot announce its limit, 0 means 20 once the
-	// connection has carried an outgoing QoS 2 message.
+	// MaxInflight limits the unacknowledged QoS 1 and 2 messages that this client sends, in addition to the server's
+	// limit. 0 means 1024. Before MQTT 5.0, the server cannot announce its limit, so the default drops to 20 once a QoS
+	// 2 message has been sent on the connection.
 	MaxInflight uint16
 	// MaxPacket is the maximum size of a received packet in bytes. 0 means 16 MiB. With MQTT 5.0 the server drops
-	// larger messages. With earlier versions the client acknowledges and skips them, logs that, and counts them in
+	// larger messages. With earlier versions the client acknowledges and discards them, logs this, and counts them in
 	// Stats.Dropped.
 	MaxPacket uint32
 	// TopicAliasMaximum is the number of topic aliases that the server may use. 0 means 16, and a negative value
@@ -75,7 +75,7 @@ type Options struct {
 	SendAliases int
 
 	// TLS configures tls:// and wss:// connections. If it is nil, the client trusts the system CAs. LoadTLS creates a
-	// configuration from files. Only the URL enables TLS: New warns about a tcp:// or ws:// server.
+	// configuration from files. Only the URL scheme enables TLS; New warns if this is set for a tcp:// or ws:// server.
 	TLS *tls.Config
 	// Dial, if set, replaces net.Dialer for creating network connections.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
@@ -138,7 +138,7 @@ type Options struct {
 	OnMessage Handler
 
 	// Encryption, if set, encrypts the payloads of published messages and of the will, and decrypts received ones.
-	// Package encryption provides it. It delivers only the first copy of a message, so subscriptions should not
+	// The implementation in package encryption delivers only the first copy of a message, so subscriptions should not
 	// overlap.
 	Encryption Encryption
 	// OnUndecryptable receives messages that Encryption cannot decrypt, with the reason. No other handler gets them.
@@ -147,9 +147,9 @@ type Options struct {
 
 	// Trace observes packets and connection phases.
 	Trace Trace
-	// Log receives the client's log messages. If it is nil, the client logs to slog.Default, and only problems that the
-	// program could not otherwise detect, such as a subscription that cannot be renewed, or dropped messages. A failure
-	// that repeats, such as a refused reconnect, is then logged once.
+	// Log receives the client's log messages. If it is nil, the client uses slog.Default and logs only problems that
+	// the program could not otherwise detect, such as a subscription that cannot be renewed, or dropped messages. A
+	// failure that repeats, such as a refused reconnect, is then logged once.
 	Log *slog.Logger
 }
 
@@ -172,7 +172,7 @@ type Authenticator interface {
 	Start(ctx context.Context) (data []byte, err error)
 	// Continue returns the answer to data sent by the server.
 	Continue(ctx context.Context, data []byte) (answer []byte, err error)
-	// Finish checks the data that the server sent with its final success.
+	// Finish checks the data that the server sent with its final success response.
 	Finish(ctx context.Context, data []byte) error
 }
 

@@ -300,7 +300,7 @@ func (conn *connection) resolve(p *packet.Publish, limit int) error {
 	}
 }
 
-// Ack acknowledges the message. Without Options.ManualAck, the client does so when the handlers have returned.
+// Ack acknowledges the message. Without Options.ManualAck, the client acknowledges it when the handlers have returned.
 //
 // Acknowledgements are sent in the order in which the messages arrived [MQTT-4.6.0-2], so an unacknowledged message
 // delays all later acknowledgements. Ack does nothing at QoS 0, when called again, and for a QoS 1 message whose

@@ -37,13 +37,13 @@ type conversation struct {
 	wait chan *Received
 }
 
-// Request publishes m and waits for the response. It sets the Response Topic and Correlation Data. Before MQTT 5.0,
-// which introduced them, the response is expected on ResponseTopicV3(m.Topic), and requests to the same topic are sent
-// one at a time. Such a response does not identify its request: a late response, or a response to another client, is
-// mistaken for the answer. Put an identifier in the payloads to detect that.
+// Request publishes m and waits for the response. It sets the Response Topic and Correlation Data. These properties do
+// not exist before MQTT 5.0, so the response is expected on ResponseTopicV3(m.Topic), and requests to the same topic
+// are sent one at a time. Such a response does not identify its request: a late response, or a response to another
+// client, is mistaken for the answer. Put an identifier in the payloads to detect that.
 //
-// The response to an encrypted request is encrypted, too. If the client's usual response topic has no key, Request uses
-// a subtopic of ResponseTopicV3(m.Topic). If that topic has no key either, Request fails and sends nothing.
+// The response to an encrypted request is encrypted, too. If the client's usual response topic has no encryption key,
+// Request uses a subtopic of ResponseTopicV3(m.Topic). If that topic also lacks a key, Request fails without sending.
 //
 // The response bypasses the messages waiting for handlers, so a handler may call Request. The response has at most QoS
 // 1, or QoS 0 if a handler is running when Request starts.

@@ -6,9 +6,9 @@ import (
 )
 
 // Store keeps a session across program restarts: published QoS 1 and 2 messages until they are acknowledged, and the
-// packet identifiers of received QoS 2 messages until they are released. OpenFile returns a Store in a directory.
+// packet identifiers of received QoS 2 messages until they are released. OpenFile returns a file-based Store.
 //
-// A client does not call it concurrently.
+// A client never calls the methods of a Store concurrently.
 type Store interface {
 	// Load returns the stored session. It is called once, before Commit. The caller may change the result.
 	Load() (State, error)
@@ -53,7 +53,7 @@ const (
 	RecordMessage RecordKind = iota + 1
 	// RecordSent assigns the packet identifier ID to the message Seq.
 	RecordSent
-	// RecordReleased reports the PUBREC for the message Seq.
+	// RecordReleased records that the PUBREC for the message Seq was received.
 	RecordReleased
 	// RecordDone removes the message Seq, which is acknowledged or was dropped.
 	RecordDone

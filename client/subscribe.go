@@ -57,9 +57,9 @@ func (x *call) end(err error) {
 //
 // The result contains the server's reason code for each subscription: the granted QoS or an error. If any subscription
 // was refused, the error is a *SubscribeError, and the accepted subscriptions remain active. An existing subscription
-// with the same filter is replaced. Without a connection, Subscribe waits for the next one. The client subscribes again
-// if the server has lost the session, or if another of Options.Servers may lack the subscription. If the server then
-// refuses, the client logs the refusal and retries with backoff.
+// with the same filter is replaced. If the client is not connected, Subscribe waits until it is. The client subscribes
+// again if the server has lost the session, or if it connects to another server in Options.Servers that may lack the
+// subscription. If the server then refuses, the client logs the refusal and retries with backoff.
 //
 // In a resumed session h also gets the matching messages that arrived before the call; see Options.OnMessage.
 func (c *Client) Subscribe(ctx context.Context, h Handler, subs ...Subscription) ([]packet.Reason, error) {

@@ -43,8 +43,8 @@ const (
 // String returns "dns", "tcp", "tls" or "websocket".
 func (p Phase) String() string { return dial.Phase(p).String() }
 
-// PhaseEvent describes a completed phase of establishing a connection. A connection to a host name has one PhaseDNS and
-// one PhaseTCP for each address that was tried. Connecting to a Unix socket is also reported as PhaseTCP.
+// PhaseEvent describes a completed connection phase. Connecting to a host name produces a single PhaseDNS event, then a
+// PhaseTCP event for each address tried. Unix sockets also use PhaseTCP.
 type PhaseEvent struct {
 	Phase Phase
 	// Begin and End have monotonic clock readings.

@@ -33,7 +33,7 @@ type Grantee struct {
 	Name      string   `json:"name"`
 	KEM       uint16   `json:"kem"`
 	PublicKey []byte   `json:"public_key"`
-	Sender    uint32   `json:"sender"` // the device's number in its messages
+	Sender    uint32   `json:"sender"` // the number that identifies the device in its messages
 	Topics    []string `json:"topics"` // filters of its keys
 }
 
@@ -137,8 +137,8 @@ const (
 	grace = 5 * time.Minute
 )
 
-// Rotate replaces the key of a filter. Devices start sealing with the new key after a minute. overlap is how long they
-// keep accepting the old key, which a device that was offline may still use.
+// Rotate replaces the key for a topic filter. Devices start sealing with the new key after a minute. overlap is how
+// long they keep accepting the old key, which a device that was offline may still use.
 func (a *Authority) Rotate(filter string, overlap time.Duration) error {
 	return edit(a.file, &a.state, func(f *authorityFile) error { return f.rotate(filter, lead, max(overlap, 2*lead)) })
 }
@@ -175,8 +175,8 @@ func (f *authorityFile) rotate(filter string, begin, end time.Duration) error {
 	return nil
 }
 
-// Grant gives a device the keys of a filter. publicKey is Device.PublicKey; it may be empty if the Authority already
-// knows the device.
+// Grant gives a device the keys for a topic filter. publicKey is Device.PublicKey; it may be empty if the Authority
+// already knows the device.
 func (a *Authority) Grant(device, publicKey, filter string) error {
 	if err := checkName(device); err != nil {
 		return err
@@ -258,7 +258,7 @@ func (a *Authority) Revoke(device, filter string) error {
 	})
 }
 
-// Message is a key message to publish: retained, at QoS 1.
+// Message is a key message, to be published as a retained message at QoS 1.
 type Message struct {
 	Device, Topic string
 	Payload       []byte

@@ -206,8 +206,8 @@ func (d *Device) keyFor(name string) (filter string, err error) {
 	return filter, err
 }
 
-// Seal encrypts a payload for a topic. If the topic has no key, the payload is returned unchanged. So is an empty
-// payload, which must stay empty in order to remove a retained message.
+// Seal encrypts a payload for a topic. If the topic has no key, the payload is returned unchanged. An empty payload is
+// also unchanged, so that it can still clear a retained message.
 //
 // To prevent publishing plain text by mistake, Seal fails if the topic's key was revoked or if the device has not
 // received any keys yet.

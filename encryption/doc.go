@@ -10,9 +10,9 @@
 //	...
 //	err = d.Follow(ctx, c)
 //
-// Topics, lengths and timing remain visible. Devices that share a key can impersonate each other.
+// Topics, payload lengths and timing remain visible. Devices that share a key can impersonate each other.
 //
 // docs/reference/encryption.md describes the formats byte by byte. To read the source, start with message.go, which
 // seals and opens one payload. device.go selects the key, nonce.go numbers the messages, replay.go detects replays, and
-// grant.go is the message that delivers keys to a device.
+// grant.go defines the message that delivers keys to a device.
 package encryption

@@ -17,7 +17,7 @@ import (
 type Algorithm uint8
 
 // Algorithms. The default is AES-128-GCM, which is the fastest with hardware support. ChaCha20-Poly1305 is faster on
-// processors without it.
+// processors without AES support.
 const (
 	AES128GCM        Algorithm = 1
 	AES256GCM        Algorithm = 3

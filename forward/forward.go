@@ -1,5 +1,5 @@
-// Package forward forwards messages from an embedded broker to another system, without losing any while that system or
-// the program is down. The sinks of `myelin serve` use the same delivery loop. Start with Run.
+// Package forward forwards messages from an embedded broker to another system, without losing messages while that
+// system or your program is down. The sinks of `myelin serve` use the same delivery loop. Start with Run.
 package forward
 
 import (
@@ -24,7 +24,7 @@ import (
 type Message = forward.Message
 
 // Mark is a position in the queue, with the fields Position and Millis. A message that is redelivered has the same
-// mark. To write each message once, make both fields a unique key, together with a name that you give each broker:
+// mark. To write each message once, create a unique key from both fields and a name that you assign to each broker:
 //
 //	INSERT INTO readings (broker, position, millis, payload) VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING
 //

@@ -38,7 +38,7 @@ func ParseAck(b []byte, hdr int, v Version) (id uint16, code Reason, err error) 
 }
 
 // AppendAck appends a PUBACK, PUBREC, PUBREL or PUBCOMP in its shortest form. The code is omitted if it is Success, or
-// if the version has none.
+// if the MQTT version has no reason codes.
 func AppendAck(dst []byte, t Type, v Version, id uint16, code Reason) []byte {
 	if code == Success || v < V5 {
 		return append(dst, t.first(), 2, byte(id>>8), byte(id))

@@ -21,14 +21,14 @@ type Connect struct {
 
 	// The remaining fields exist in 5.0 only.
 
-	// SessionExpiry is how long, in seconds, the session outlives the connection. 0 means not at all, 0xFFFFFFFF
+	// SessionExpiry is how many seconds the session is kept after disconnecting: 0 means not at all, 0xFFFFFFFF
 	// forever.
 	SessionExpiry uint32
 	// ReceiveMax is the number of QoS 1 and 2 messages that the client accepts concurrently. Parse sets it to 65,535 if
 	// it is absent; Append omits 0 and 65,535.
 	ReceiveMax uint16
 	// ExplicitReceiveMax means that the packet contains a ReceiveMax of 65,535, which Append then does not omit.
-	// Servers commonly give a client that omits it a small window.
+	// Servers often use a small in-flight window if the property is omitted.
 	ExplicitReceiveMax bool
 	// MaxPacket is the size in bytes of the largest packet that the client accepts; 0 means no limit.
 	MaxPacket uint32
@@ -38,7 +38,7 @@ type Connect struct {
 	RequestResponseInfo bool
 	// RequestProblemInfo allows reason strings and user properties in all packets. It is true if absent.
 	RequestProblemInfo bool
-	// AuthMethod starts an enhanced authentication if HasAuthMethod is set. AuthData is its first data, or nil.
+	// AuthMethod starts an enhanced authentication if HasAuthMethod is set. AuthData is the initial data, or nil.
 	AuthMethod    string
 	HasAuthMethod bool
 	AuthData      []byte
@@ -64,7 +64,7 @@ const (
 )
 
 // Parse decodes b, which must be exactly one packet as found by Frame, with a fixed header of hdr bytes. The version
-// argument is ignored because the packet contains its own. An unknown protocol name or level is
+// argument is ignored because the packet contains its own. An unknown protocol name or level results in
 // UnsupportedProtocolVersion. Errors are *Error.
 func (c *Connect) Parse(b []byte, hdr int, _ Version) error {
 	*c = Connect{ReceiveMax: maxField, RequestProblemInfo: true}

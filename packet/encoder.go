@@ -31,8 +31,8 @@ const maxIdle = 64 << 10
 // Encoder encodes one PUBLISH for many receivers. It encodes each form at most once and uses the received bytes if they
 // already have the right form. Reuse an Encoder to reuse its buffers. Call Reset before anything else.
 //
-// Properties and packet identifier can make a packet longer than the received one. Callers that accept packets close to
-// MaxSize must check the size of the result.
+// Adding properties or a packet identifier can make the encoded packet longer than the received packet. Callers that
+// accept packets close to MaxSize must check the size of the result.
 type Encoder struct {
 	p      *Publish
 	expiry uint32

@@ -16,9 +16,9 @@ var fixedFlags = [16]byte{0: 0xFF, PUBLISH: 0xFF, PUBREL: 2, SUBSCRIBE: 2, UNSUB
 func FrameType(b []byte) Type { return Type(b[0] >> 4) }
 
 // Frame finds the packet at the start of b. It returns the size n of the whole packet and the size hdr of its fixed
-// header. While b does not hold the whole packet, n is 0. Flags, length and size limit are checked as soon as the bytes
-// they need have arrived, before the body is complete. max is the largest accepted packet in bytes, with its fixed
-// header; 0 means no limit except the protocol's own. Errors are *Error.
+// header. If b does not yet hold the whole packet, n is 0. Flags, length and size limit are checked as soon as the
+// bytes they need have arrived, before the body is complete. max is the maximum packet size in bytes, including the
+// fixed header; 0 means no limit except the protocol's own. Errors are *Error.
 //
 // Frame does not know the protocol version: the caller must reject AUTH before 5.0.
 func Frame(b []byte, max int) (n, hdr int, err error) {
@@ -73,8 +73,8 @@ func FrameSize(b []byte) int {
 func IsTooLarge(err error) bool { return err == errTooLarge }
 
 // FrameLenient finds the packet at the start of b. Unlike Frame, it accepts a Remaining Length that is encoded in more
-// bytes than necessary, as some MQTT 3.x clients send it. It shortens such a length in place, so that the packet is
-// b[skip:skip+n]. A CONNECT of MQTT 5 must still use the shortest form.
+// bytes than necessary, which some MQTT 3.x clients send. It shortens such a length in place, so that the packet is
+// b[skip:skip+n]. An MQTT 5 CONNECT must still use the shortest form.
 func FrameLenient(b []byte, max int) (skip, n, hdr int, err error) {
 	if n, hdr, err = Frame(b, max); err != errMinimal {
 		return 0, n, hdr, err

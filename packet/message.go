@@ -20,7 +20,7 @@ type Message struct {
 	HasExpiry bool
 	// ContentType and ResponseTopic are absent if empty.
 	ContentType, ResponseTopic string
-	// Correlation is absent if nil. An empty slice is present.
+	// Correlation is absent if nil. An empty, non-nil slice counts as present.
 	Correlation []byte
 	User        []UserProperty
 }
@@ -48,7 +48,7 @@ func (p *Publish) Renew(m *Message, now uint32) {
 	p.At = now
 }
 
-// Check returns an *Error if m cannot be sent as a PUBLISH of version 5.0.
+// Check returns an *Error if m cannot be sent as an MQTT 5.0 PUBLISH.
 func (m *Message) Check() error {
 	switch {
 	case m.QoS > ExactlyOnce:

@@ -28,7 +28,7 @@ func (v Version) String() string {
 	return fmt.Sprintf("level %d", uint8(v))
 }
 
-// Type is the control packet type, the upper half of the first byte.
+// Type is the control packet type, the upper four bits of the first byte.
 type Type uint8
 
 // The control packet types. Zero is forbidden on the wire; this module uses it for "none".
@@ -50,7 +50,7 @@ const (
 	AUTH        Type = 15 // 5.0 only
 )
 
-// String returns the name in the standard, such as "PUBLISH".
+// String returns the name used in the MQTT specification, such as "PUBLISH".
 func (t Type) String() string {
 	names := [...]string{
 		"RESERVED", "CONNECT", "CONNACK", "PUBLISH", "PUBACK", "PUBREC", "PUBREL", "PUBCOMP",
@@ -105,7 +105,7 @@ type parser interface {
 }
 
 // Parse decodes the packet at the start of b, which may have any type. v is the version of the connection; a CONNECT
-// contains its own version and ignores v. n is the size of the packet. While b does not hold the whole packet, Parse
+// contains its own version and ignores v. n is the size of the packet. If b does not yet hold the whole packet, Parse
 // returns a nil Packet, n = 0 and no error. Packets longer than max bytes are rejected; 0 means no limit except the
 // protocol's own. Errors are *Error.
 //

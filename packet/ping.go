@@ -1,6 +1,6 @@
 package packet
 
-// Pingreq is a PINGREQ packet: a client checks that the server is alive.
+// Pingreq is a PINGREQ packet, which a client sends to check that the server is alive.
 type Pingreq struct{}
 
 // Pingresp is the response to a PINGREQ.

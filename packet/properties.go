@@ -39,7 +39,7 @@ const (
 // UserProperty is a name-value pair defined by the application. Names may repeat, and the order is significant.
 type UserProperty struct{ Key, Value string }
 
-// String returns the name of the property in the standard.
+// String returns the property's name in the MQTT specification.
 func (id PropID) String() string {
 	if int(id) < len(propTable) && propTable[id].in != 0 {
 		return propTable[id].name

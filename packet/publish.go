@@ -20,7 +20,7 @@ type Publish struct {
 	expiryAt  uint32 // offset of the Message Expiry Interval property, or 0
 	aliasAt   uint32 // offset of the Topic Alias property, or 0
 
-	// At is the second, on the caller's clock, at which Keep was called. See Left.
+	// At is the time at which Keep was called, in seconds on the caller's clock. See Left.
 	At uint32
 	// Nano is the nanosecond within At, for measuring how long a message is queued; 0 means unknown. Keep does not set
 	// it.
@@ -38,7 +38,7 @@ type Publish struct {
 
 // Parse makes p a view of b, which must be exactly one PUBLISH packet as found by Frame, with a fixed header of hdr
 // bytes. It checks the whole packet and allocates nothing. The previous contents of p do not matter. Errors are *Error;
-// p must not be used after one.
+// do not use p after an error.
 //
 // Parse accepts packets from clients and from servers: HasSubID reports whether there are Subscription Identifiers,
 // which only a server may send. The topic may be empty if there is an alias; use SetTopic to resolve it. The payload is
@@ -304,7 +304,7 @@ func (p *Publish) Form() (f Form, asIs bool) {
 	return f, p.Alias == 0 && !p.subID && p.name == ""
 }
 
-// Keep returns a copy of the packet that stays valid after the parsed buffer has changed; p itself does not. The
+// Keep returns a copy of the packet that, unlike p, stays valid after the parsed buffer has changed. The
 // argument is the current time in seconds, and later calls to Left must use the same clock. If SetTopic has resolved an
 // alias, the copy contains the topic instead of the alias.
 func (p *Publish) Keep(now uint32) *Publish { return p.KeepWithNote(now, nil) }

@@ -20,7 +20,7 @@ type Subscription struct {
 // SubOptions is the byte after a topic filter. Before 5.0 it contains only the QoS.
 type SubOptions uint8
 
-// The flags of SubOptions. Combine them with a QoS and with a retain handling shifted left by RetainHandlingShift.
+// The flags of SubOptions. Combine them with a QoS and a Retain Handling value shifted left by RetainHandlingShift.
 const (
 	NoLocal             SubOptions = 1 << 2
 	RetainAsPublished   SubOptions = 1 << 3
@@ -36,7 +36,7 @@ func (o SubOptions) NoLocal() bool { return o&NoLocal != 0 }
 // RetainAsPublished reports whether the RETAIN flag of forwarded messages must be kept as published.
 func (o SubOptions) RetainAsPublished() bool { return o&RetainAsPublished != 0 }
 
-// RetainHandling returns when retained messages are sent: 0 at each subscribe, 1 only for a new subscription, 2 never.
+// RetainHandling returns when retained messages are sent: 0 on every SUBSCRIBE, 1 only for a new subscription, 2 never.
 func (o SubOptions) RetainHandling() byte { return byte(o >> RetainHandlingShift & 3) }
 
 // String describes the options, such as "q1 no-local as-published handling 2".

@@ -1,6 +1,6 @@
 package packet
 
-// Unsuback is the response to an UNSUBSCRIBE. Before 5.0 it contains only the identifier.
+// Unsuback is the response to an UNSUBSCRIBE. Before 5.0 it contains only the packet identifier.
 type Unsuback struct {
 	ID           uint16
 	Codes        []Reason // one for each filter, in the same order

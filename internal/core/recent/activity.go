@@ -18,7 +18,7 @@ import (
 type Activity struct {
 	Kind     ActivityKind
 	At       time.Time
-	ClientID string // empty: the broker or the program
+	ClientID string // empty for the broker or the embedding program
 	Username string
 	Topic    string
 	Address  string // empty for a Unix socket

@@ -17,7 +17,7 @@ type Loss struct {
 	// client is a subscriber that should have received them.
 	Refused  bool
 	Why      event.DropReason
-	Topic    string // of the last message, at most 256 bytes; empty if it was only on the disk
+	Topic    string // of the last message, at most 256 bytes; empty if the message was only on disk
 	Messages uint64
 	// First and Last are the times of the first and the last loss, to the second.
 	First, Last time.Time
