@@ -35,7 +35,7 @@ func TestWindows(t *testing.T) {
 	// Windows has numbers of its own for the errors of sockets.
 	second := []string{"serve", "--durability", "memory", "--listen", "tcp://" + m.mqtt, "--http-listen", "off"}
 	out, err := m.command(slices.Concat(m.program, second)...).CombinedOutput()
-	const hint = "another program listens there"
+	const hint = "another program is listening on this address"
 	if err == nil || !strings.Contains(string(out), hint) {
 		t.Errorf("a second broker on the port: got %v and %q, want an error with %q", err, out, hint)
 	}

@@ -96,7 +96,7 @@ test('editing what is stored', async (t) => {
 
     await fill({ name: 'bot', kind: 'telegram', url, secret: '1:a', chat: 'me' })
     await click(page, 'button', 'Test')
-    assert.match((await errorAt('chat')) ?? '', /use the chat ID/)
+    assert.match((await errorAt('chat')) ?? '', /Use the chat ID/)
     await looksRight(page, 'receivers-telegram')
     await fill({ chat: '-5' })
     await click(page, 'button', 'Test')

@@ -21,40 +21,41 @@ import (
 type Settings struct {
 	// Name is the name of the bridge and of its queue.
 	Name string `key:"name,digits"`
-	// URLs is one address, or a list that is tried in turn. All must lead to the same sessions.
+	// URLs is a broker address, or a list of addresses that are tried in turn. All must share the same sessions.
 	URLs []string `key:"url"`
-	// ClientID is the client identifier on the remote broker. The default, `HOST.NAME`, is stored, so it outlasts a new
+	// ClientID is the client ID on the remote broker. The default, `HOST.NAME`, is stored, so it survives a change of
 	// host name.
 	ClientID string `key:"client_id,digits"`
 	// Username is the user name on the remote broker.
 	Username string `key:"username,digits"`
-	// Version is `5.0` or `3.1.1`, and BridgeFlag is `true` or `false`. By default the bridge finds out both.
+	// Version is `5.0` or `3.1.1`, and BridgeFlag is `true` or `false`. By default, both are detected automatically.
 	Version    string `key:"version,digits"`
 	BridgeFlag *bool  `key:"bridge_flag"`
-	// CleanSession makes the remote broker discard the session with each connection. Outgoing messages still wait.
+	// CleanSession makes the remote broker discard the session on each connection. Outgoing messages are still queued.
 	CleanSession bool `key:"clean_session"`
-	// KeepAlive is the keep alive of the connection.
+	// KeepAlive is the keep alive interval of the connection.
 	KeepAlive time.Duration `key:"keep_alive,seconds" default:"30s" range:"1s..18h"`
 
 	Out, In, Both []Rule
-	// Except lists local filters whose messages never cross.
+	// Except lists local topic filters for messages that are never forwarded in either direction.
 	Except []string `key:"except"`
-	// Retain keeps the flag of retained messages. With `false` they leave as ordinary ones, and none are copied.
+	// Retain preserves the retain flag. If `false`, retained messages are sent as ordinary messages, and existing ones
+	// are not copied.
 	Retain bool `key:"retain" default:"true"`
-	// LoopMarks marks each message that crosses, so that a loop ends.
+	// LoopMarks marks each forwarded message to prevent loops.
 	LoopMarks bool `key:"loop_marks" default:"true"`
-	// StateTopic is a topic that has the retained `1` or `0` on both sides. The local
-	// `$SYS/broker/connection/CLIENT_ID/state` always has it.
+	// StateTopic is the topic for the connection state, a retained `1` or `0`, on both brokers. The state is always
+	// published locally to `$SYS/broker/connection/CLIENT_ID/state`.
 	StateTopic string `key:"state_topic"`
-	// Will reports the state to the remote broker. With `false` it stays local.
+	// Will reports the connection state to the remote broker. If `false`, the state is only published locally.
 	Will bool `key:"will" default:"true"`
 
-	// MaxInflight is the number of outgoing messages without an acknowledgement. The default is what the remote
-	// broker announces, and 20 in 3.1.1.
+	// MaxInflight is the maximum number of unacknowledged outgoing messages. The default is the limit that the remote
+	// broker announces, or 20 with MQTT 3.1.1.
 	MaxInflight int `key:"max_inflight" range:"1..1024"`
-	// MaxSize is the largest outgoing payload. The default is what the remote broker announces.
+	// MaxSize is the maximum size of an outgoing payload. The default is the limit that the remote broker announces.
 	MaxSize int `key:"max_size,bytes" range:"1..256MiB"`
-	// Rate limits the outgoing messages per second.
+	// Rate limits the number of outgoing messages per second.
 	Rate float64 `key:"rate"`
 	// MaxAge and MaxQueued limit the queue, as for all forwards.
 	MaxAge    time.Duration `key:"max_age" range:"1s.."`

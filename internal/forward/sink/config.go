@@ -32,32 +32,32 @@ type Config struct {
 // settings holds the configuration keys of a sink. The field comments here and in the destinations' settings are part
 // of docs/reference/sinks.md.
 type settings struct {
-	// Name is the name by which the sink keeps its queue.
+	// Name is the name of the sink, which identifies its queue.
 	Name string `key:"name,digits"`
-	// Topics lists topic filters. `{room}` is a `+` with a name; the first filter that matches gives the names. Put
-	// filters in quotes, because `#` starts a comment in YAML.
+	// Topics lists topic filters. `{room}` is a named `+` wildcard; the names come from the first matching filter.
+	// Quote filters, because `#` starts a comment in YAML.
 	Topics []string `key:"topics"`
-	// Except lists filters for messages to leave out.
+	// Except lists topic filters for messages to exclude.
 	Except []string `key:"except"`
-	// Where is a condition that a message must fulfil. During an outage, messages that `except` and `where` leave out
-	// take up space in the queue, too.
+	// Where is a condition that a message must meet. During an outage, messages excluded by `except` and `where` also
+	// take up space in the queue.
 	Where string `key:"where"`
-	// Time is an expression for the time of a message. Without it, or for null, the time is when the first broker
-	// accepted the message.
+	// Time is an expression for the timestamp of a message. If it is omitted or returns null, the sink uses the time
+	// when the first broker accepted the message.
 	Time string `key:"time"`
-	// TimeZone is the zone of times that state none, such as `Europe/Berlin` or `"+01:00"`. The default is the zone of
-	// the machine, which in a container is usually UTC.
+	// TimeZone is the time zone for timestamps that do not specify one, such as `Europe/Berlin` or `"+01:00"`. The
+	// default is the system's time zone, which in a container is usually UTC.
 	TimeZone string `key:"time_zone,digits" json:",omitempty"`
-	// Each is an expression for a list. Each element gives a point, a row, a request or a copy of its own. All other
-	// expressions, also `where` and `time`, know it as `item`.
+	// Each is an expression that returns a list. Each element produces a separate point, row, request or copy. The
+	// element is available as `item` in all other expressions, including `where` and `time`.
 	Each string `key:"each"`
-	// Data is an expression for what the destination gets in place of the payload. With `each` it is `item` by default.
-	// For null nothing is sent.
+	// Data is an expression whose result is sent instead of the payload. With `each`, the default is `item`. If the
+	// result is null, nothing is sent.
 	Data string `key:"data"`
-	// Tags lists names with expressions: tags for `influxdb`, labels for `prometheus`. Null leaves one out.
+	// Tags is a map of names to expressions: tags for `influxdb`, labels for `prometheus`. Null values are omitted.
 	Tags map[string]string `key:"tags"`
-	// Texts lists names with expressions for text fields of `influxdb`. Control characters are written as
-	// `%0A` and so on.
+	// Texts is a map of names to expressions, for text fields in `influxdb`. Control characters are percent-encoded,
+	// such as `%0A`.
 	Texts map[string]string `key:"texts"`
 	// MaxAge and MaxQueued limit the queue, for example to `1h` and `100MiB`.
 	MaxAge    time.Duration `key:"max_age" range:"0s.."`
@@ -65,8 +65,8 @@ type settings struct {
 
 	Kind     string         // the key of the destination
 	InfluxDB influxSettings `section:"influxdb"`
-	// Prometheus is the destination without settings: `prometheus: {}`. The others are `influxdb`, `postgres`, `http`
-	// and `publish`.
+	// Prometheus is a destination that has no settings: `prometheus: {}`. The other destinations are `influxdb`,
+	// `postgres`, `http` and `publish`.
 	Prometheus noSettings       `key:"prometheus"`
 	Postgres   postgresSettings `section:"postgres"`
 	HTTP       httpSettings     `section:"http"`

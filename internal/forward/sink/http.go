@@ -22,14 +22,15 @@ import (
 )
 
 type httpSettings struct {
-	// URL is a secret. Placeholders such as `{device}` or `{payload.id}` can fill its path and query, and are encoded.
-	// A message is rejected if one is null, or in the path is empty or has `.` or `..` as a level.
+	// URL is the request URL, treated as a secret. Its path and query can contain placeholders such as `{device}` or
+	// `{payload.id}`, whose values are URL-encoded. A message is rejected if a value is null, or if a value in the path
+	// is empty or has a `.` or `..` segment.
 	URL secret.Value `key:"url"`
-	// Header lists names with secrets, such as `{Authorization: {file: hook-token}}`.
+	// Header is a map of header names to secrets, such as `{Authorization: {file: hook-token}}`.
 	Header map[string]secret.Value `key:"header"`
-	// JSON lists names with expressions. The sink posts that object instead of the payload.
+	// JSON is a map of field names to expressions. The sink posts the resulting object instead of the payload.
 	JSON map[string]string `key:"json"`
-	// Batch posts arrays of up to 1,000 messages. The URL then has no placeholder.
+	// Batch posts arrays of up to 1,000 messages. The URL cannot contain placeholders in this case.
 	Batch bool `key:"batch"`
 	webTLS
 }

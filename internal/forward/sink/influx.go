@@ -18,7 +18,7 @@ import (
 )
 
 type influxSettings struct {
-	// URL is the server, without `/write`.
+	// URL is the URL of the server, without `/write`.
 	URL string `key:"url"`
 	// Measurement is the name of the measurement. The default is `mqtt`.
 	Measurement string `key:"measurement"`

@@ -23,17 +23,18 @@ import (
 )
 
 type postgresSettings struct {
-	// URL takes PostgreSQL's parameters, but no password. `sslmode` is `verify-full` by default, and `prefer` on
-	// loopback without `ca`. As in `psql`, `PG*` variables and `~/.pgpass` supply what is missing.
+	// URL accepts PostgreSQL's connection parameters, but not a password. `sslmode` defaults to `verify-full`, or to
+	// `prefer` for a loopback address without `ca`. As in `psql`, missing values are taken from `PG*` environment
+	// variables and `~/.pgpass`.
 	URL string `key:"url"`
-	// Password is a secret.
+	// Password is the database password, treated as a secret.
 	Password secret.Value `key:"password"`
 	// Table is a table or a view, as `TABLE` or `SCHEMA.TABLE`. The default is `mqtt_messages`.
 	Table string `key:"table"`
-	// Columns lists names of columns with expressions. Without it the sink creates the table.
+	// Columns is a map of column names to expressions. If it is omitted, the sink creates the table.
 	Columns map[string]string `key:"columns"`
-	// Unique lists the columns of a primary key or a unique index. A message then replaces all columns of the row that
-	// has its key.
+	// Unique lists the columns of a primary key or a unique index. If set, a message replaces all columns of the row
+	// with the same key.
 	Unique []string `key:"update_by"`
 	certificates
 }

@@ -14,13 +14,13 @@ import (
 )
 
 type publishSettings struct {
-	// Topic may have placeholders. `{topic}` and named levels stay as they are; in other values `/`, `+`, `#` and `%`
-	// are encoded as in a URL. It cannot begin with `$`.
+	// Topic can contain placeholders. `{topic}` and named levels are inserted unchanged; in other values, `/`, `+`, `#`
+	// and `%` are URL-encoded. The topic cannot start with `$`.
 	Topic string `key:"topic"`
-	// Payload is an expression; the default is the original payload. A text is published as it is, other values as
-	// JSON. For null nothing is published.
+	// Payload is an expression; the default is the original payload. Strings are published unchanged, and other values
+	// as JSON. If the result is null, nothing is published.
 	Payload string `key:"payload"`
-	// QoS and Retain are 1 and `false` by default.
+	// QoS defaults to 1, and Retain to `false`.
 	QoS    int  `key:"qos" range:"0..2"`
 	Retain bool `key:"retain"`
 }

@@ -22,19 +22,19 @@ type Check struct {
 	// `http://` or `https://`.
 	Target string `key:"target"`
 
-	// Publish is the topic for publishing. The default is a unique topic below `myelin-probe/` for each run.
+	// Publish is the topic to publish to. The default is a unique topic under `myelin-probe/` for each run.
 	Publish string `key:"publish"`
-	// Subscribe is the topic filter for subscribing. The default is the topic for publishing. For the kinds `silence`,
+	// Subscribe is the topic filter to subscribe to. The default is the `publish` topic. For the kinds `silence`,
 	// `online` and `value`, further levels may follow `#`.
 	Subscribe string `key:"subscribe"`
-	// Message, MessageFile and MessageJSON define the payload: a text, the content of a file, or a text that must
-	// be valid JSON after replacing placeholders. The default is the nonce.
+	// Message, MessageFile and MessageJSON define the payload: a string, the contents of a file, or a string that must
+	// be valid JSON after placeholders are replaced. The default is the nonce.
 	Message     string `key:"message"`
 	MessageFile string `key:"message_file"`
 	MessageJSON string `key:"message_json"`
-	// Keys is the file of the probe's device from `myelin key`, which encrypts and decrypts payloads, or a directory
-	// with such a file for each location, `LOCATION.keys`. KeysPrefix is the prefix that a bridge puts in front of
-	// topics, or `PREFIX=ORIGINAL` if it replaces another one.
+	// Keys is the key file that `myelin key` created for the probe's device, used to encrypt and decrypt payloads, or a
+	// directory with one `LOCATION.keys` file per location. KeysPrefix is the prefix that a bridge adds to topics, or
+	// `PREFIX=ORIGINAL` if the bridge replaces another prefix.
 	Keys       string `key:"keys"`
 	KeysPrefix string `key:"keys_prefix"`
 	// Size is the length of the default payload in bytes.
@@ -45,7 +45,7 @@ type Check struct {
 	// Count is the number of messages for kinds that send several. The default is 100 for `qos`, and 10 for `session`
 	// and `shared`.
 	Count int `key:"count"`
-	// Cut interrupts the subscriber's connection halfway, for the kind `qos`.
+	// Cut interrupts the subscriber's connection halfway through the run, for the kind `qos`.
 	Cut bool `key:"cut"`
 	// Silent is how long a device may be silent (kind `silence`) or offline (kind `online`). Devices lists devices that
 	// must exist even if no message from them has been received. Listen is how long each run listens before it
@@ -53,33 +53,33 @@ type Check struct {
 	Silent  time.Duration `key:"silent"`
 	Devices []string      `key:"devices"`
 	Listen  time.Duration `key:"listen"`
-	// ForgetAfter is how long a device that is not listed may be silent or offline before it no longer counts. By
-	// default it counts until it returns or an operator removes it.
+	// ForgetAfter is the time that an unlisted device may be silent or offline before the probe forgets it. By default,
+	// the device counts until it returns or an operator removes it.
 	ForgetAfter time.Duration `key:"forget_after"`
-	// Offline is the condition for a state message that means offline, for the kind `online`. The default recognizes
-	// the words of common devices.
+	// Offline is the condition under which a state message means offline, for the kind `online`. The default recognizes
+	// the payloads that common devices send.
 	Offline string `key:"offline"`
-	// Field lists the paths of the values that the kind `value` judges, such as `ENERGY.Power`. Without it, the value
+	// Field lists the paths of the values that the kind `value` checks, such as `ENERGY.Power`. By default, the value
 	// is the whole payload.
 	Field []string `key:"field"`
-	// Above, Below and Is say which values match. Above and Below together find a value outside a range. With Silent in
-	// their place, a value matches if it is not updated for that time.
+	// Above, Below and Is define which values match. Use `above` and `below` together to detect a value outside a
+	// range. If `silent` is set instead, a value matches when it has not been updated for that long.
 	Above *float64 `key:"above"`
 	Below *float64 `key:"below"`
 	Is    string   `key:"is"`
-	// For is how long a value must be above, below or equal before it matches. By default it matches at once.
+	// For is how long a value must meet the condition before it matches. By default, it matches immediately.
 	For time.Duration `key:"for"`
 	// Severity is `critical` or `warning`, for the alert of the kind `value`. The default is `critical`.
 	Severity string `key:"severity"`
 	// Retained makes the kind `subscribe` wait for a retained message.
 	Retained bool `key:"retained"`
 
-	// Version is 5.0, 3.1.1 or 3.1. The default is 5.0, with a fallback to 3.1.1.
+	// Version is the MQTT version: 5.0, 3.1.1 or 3.1. The default is 5.0, with a fallback to 3.1.1.
 	Version string `key:"version"`
 	// KeepAlive must be in whole seconds. The default is 60 s.
 	KeepAlive time.Duration `key:"keep_alive"`
-	// ClientID is the client identifier, for servers that accept only certain ones. Further clients of a run append
-	// a number. The default is unique for each run.
+	// ClientID is the client ID, for servers that accept only certain IDs. Additional clients in a run append a number.
+	// The default is unique for each run.
 	ClientID string `key:"client_id"`
 	// UserProperties are added to CONNECT and PUBLISH packets in MQTT 5.0, and to the headers of HTTP requests.
 	UserProperties map[string]string `key:"user_properties"`
@@ -92,16 +92,16 @@ type Check struct {
 	PasswordFile string `key:"password_file"`
 	PasswordEnv  string `key:"password_env"`
 
-	// CA lists files or directories with trusted CA certificates, which replace the system's.
+	// CA lists files or directories with trusted CA certificates, which are used instead of the system's CAs.
 	CA []string `key:"ca"`
-	// Cert and Key are PEM files with the client's certificate and key. PKCS12 is a file with both. The password of
-	// the key is read from a file or an environment variable.
+	// Cert and Key are PEM files with the client certificate and private key. PKCS12 is a file that contains both. The
+	// key's password is read from a file or an environment variable.
 	Cert            string `key:"cert"`
 	Key             string `key:"key"`
 	PKCS12          string `key:"p12"`
 	KeyPasswordFile string `key:"key_password_file"`
 	KeyPasswordEnv  string `key:"key_password_env"`
-	// ServerName is the expected name in the server's certificate. The default is the host.
+	// ServerName is the host name expected in the server's certificate. The default is the target's host name.
 	ServerName string `key:"server_name"`
 	// ALPN lists the application protocols for the TLS handshake, most preferred first. AWS IoT accepts MQTT on port
 	// 443 with `x-amzn-mqtt-ca` (client certificate) or `mqtt` (custom authentication).
@@ -111,9 +111,9 @@ type Check struct {
 
 	// Family can be set to 4 or 6 to use only IPv4 or IPv6.
 	Family int `key:"family"`
-	// Timeout limits a run. The default is 30 s plus the limits of the phases and the time for listening.
+	// Timeout limits the duration of a run. The default is 30 s plus the phase timeouts and the listening time.
 	Timeout time.Duration `key:"timeout"`
-	// Timeouts limits single phases, such as `{delivery: 1m}`. The default is 5 s.
+	// Timeouts limits the duration of individual phases, such as `{delivery: 1m}`. The default is 5 s.
 	Timeouts map[Phase]time.Duration `key:"timeouts"`
 	// Assert lists conditions that must be true after an otherwise successful run.
 	Assert []string `key:"assert"`

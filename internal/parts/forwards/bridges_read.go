@@ -19,9 +19,9 @@ import (
 // Bridge is an entry of the configuration section `bridges`.
 type Bridge struct {
 	bridge.Settings
-	// Password is a text, `{file: NAME}` or `{env: NAME}`. It is read for each connection.
+	// Password is a string, `{file: NAME}` or `{env: NAME}`. The password is read on each connection attempt.
 	Password secret.Value `key:"password"`
-	// These keys set up TLS, as for probes. Files are relative to the configuration file.
+	// These keys configure TLS, as for probes. File paths are relative to the configuration file.
 	CA              []string `key:"ca,file"`
 	Cert            string   `key:"cert,file"`
 	Key             string   `key:"key,file"`
@@ -39,7 +39,7 @@ type Bridge struct {
 // bridgeEntry is a Bridge whose rules are still in the form used by the configuration file.
 type bridgeEntry struct {
 	Bridge
-	// OutRules, InRules and BothRules list the topics that leave, that come in, and that cross in both directions.
+	// OutRules, InRules and BothRules list the topics to send, to receive, and to forward in both directions.
 	OutRules  yaml.Node `key:"out"`
 	InRules   yaml.Node `key:"in"`
 	BothRules yaml.Node `key:"both"`
