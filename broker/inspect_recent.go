@@ -13,7 +13,7 @@ import (
 //
 //	Kind     ActivityKind
 //	At       time.Time
-//	ClientID string // empty: the broker or the program
+//	ClientID string // empty for the broker or the embedding program
 //	Username string
 //	Topic    string
 //	Address  string // empty for a Unix socket
@@ -91,7 +91,7 @@ type Failure = recent.Failure
 //	// client is a subscriber that should have received them.
 //	Refused  bool
 //	Why      DropReason
-//	Topic    string // of the last message, at most 256 bytes; empty if it was only on the disk
+//	Topic    string // of the last message, at most 256 bytes; empty if the message was only on disk
 //	Messages uint64
 //	// First and Last are the times of the first and the last loss, to the second.
 //	First, Last time.Time

@@ -51,7 +51,7 @@ import (
 //	// denied. Revoked counts subscriptions that it first allowed and later denied.
 //	DeniedPublishes, DeniedSubscriptions, Revoked uint64
 //	// Slowed is how often the broker stopped reading from a client that was over its quota, and OverQuota how many
-//	// clients were disconnected for that. Messages that were refused or dropped for it are in Dropped.
+//	// clients were disconnected for exceeding a quota. Dropped includes messages refused or dropped because of a quota.
 //	Slowed, OverQuota uint64
 //	// Flapping is how often a client was delayed for reconnecting too frequently; see Options.MaxReconnects.
 //	Flapping uint64
