@@ -190,7 +190,8 @@ func (x *inquiry) subscribedAgain(m *broker.Activity) {
 	r := DeliveryReason{
 		Reason: "subscribed again", Count: len(all), Last: last.At,
 		Text: fmt.Sprintf("each SUBSCRIBE redelivers the retained message on %s, and the client has subscribed %s since it was "+
-			"published, most recently to %s", quote(m.Topic), atLeast(x.subscriber.lacksRequests(m.At), times(len(all))), quote(last.Topic)),
+			"published, most recently to %s",
+			quote(m.Topic), atLeast(x.subscriber.lacksRequests(m.At), times(len(all))), quote(last.Topic)),
 		Hint: "subscribe once per session with a single filter, or with Retain Handling 1 in MQTT 5; publish commands without RETAIN",
 	}
 	if live {

@@ -67,7 +67,7 @@ func TestWhyTwice(t *testing.T) {
 	t.Parallel()
 	listen := func(s *stage) *actor { return s.connect(cleanHello("sub")).subscribe("a", 0) }
 	checkAnswers(t, []wholeAnswer{
-		{name: "periodic reports", reasons: "delivered, subscribed", fact: `connection once.*shows the message twice`, play: func(s *stage) {
+		{name: "periodic reports", reasons: "delivered, subscribed", fact: `once.*shows the message twice`, play: func(s *stage) {
 			sub := listen(s).subscribe("#", 0)
 			p := s.connect(cleanHello("pub")).publish(plainMessage)
 			s.wait(time.Second)

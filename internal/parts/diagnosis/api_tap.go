@@ -44,7 +44,7 @@ func (a *API) tapStream(
 	ctx context.Context, period time.Duration, asJSON bool, write func(context.Context, io.Writer),
 ) (api.Stream, error) {
 	if period <= 0 || period > maxTapPeriod {
-		return api.Stream{}, api.BadRequest("period: must be greater than 0 and at most 1h", "to continue for longer, run the command again")
+		return api.Stream{}, api.BadRequest("period: must be greater than 0 and at most 1h", "to continue, run the command again")
 	}
 	if a.taps.Add(1) > maxTaps {
 		a.taps.Add(-1)

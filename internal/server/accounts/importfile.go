@@ -252,7 +252,7 @@ func (x *item) setCell(c column, number int, raw string) (err error) {
 	case (c.name == "password" || c.name == "salt") && raw != cell:
 		return fmt.Errorf("the %s begins or ends with a space", c.name)
 	case strings.Contains(cell, "E+") && roundedNumber.MatchString(cell):
-		return fmt.Errorf("a spreadsheet has rounded the number in column %s; open the original with that column formatted as text", c.title)
+		return fmt.Errorf("a spreadsheet rounded the number in column %s; open the original with that column formatted as text", c.title)
 	}
 	switch c.name {
 	case "", "namespace":
