@@ -95,8 +95,5 @@ func (c *Config) Reach(ctx context.Context) error {
 		}
 		cancel()
 	}
-	if len(faults) > 0 {
-		return faults
-	}
-	return nil
+	return faults.Err()
 }

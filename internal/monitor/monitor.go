@@ -137,7 +137,7 @@ func (m *Monitor) SetConfig(c *Config) {
 			j.ready.Close()
 		}
 	}
-	notify(m.wake)
+	background.Wake(m.wake)
 }
 
 // config returns the current configuration.
@@ -152,14 +152,6 @@ func (m *Monitor) allJobs() map[string]*job {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.jobs
-}
-
-// notify wakes the goroutine that receives from c.
-func notify(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 // Intervals for maintaining the history, and the maximum amount of data in its write-ahead log.
@@ -408,7 +400,7 @@ func (m *Monitor) report(all []probe.Result, here bool) {
 	m.tallies.add(all, m.jobs, here)
 	m.mu.Unlock()
 	if int64(m.store.Pending()) > budget.OfProgram().Share(maxPending) {
-		notify(m.full)
+		background.Wake(m.full)
 	}
 	m.reporting.Lock()
 	defer m.reporting.Unlock()

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/monitor/alert"
 )
 
@@ -86,9 +87,7 @@ func (ws windows) within(from, to time.Time) (sum time.Duration) {
 		if end.IsZero() || !begin.Before(to) {
 			break
 		}
-		if begin.Before(from) {
-			begin = from
-		}
+		begin = clock.Later(begin, from)
 		sum += min(end.Sub(begin), to.Sub(begin))
 		from = end
 	}

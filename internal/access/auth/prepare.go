@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"reflect"
@@ -34,9 +35,7 @@ func (auth *Authenticator) Prepare(o Options) (*Prepared, error) {
 	p := &Prepared{auth: auth, next: &methodSet{o: o, methods: map[string]method{}, byListener: map[string][]method{}}}
 	d := p.next
 	old := auth.now.Load()
-	if old == nil {
-		old = &methodSet{}
-	}
+	old = cmp.Or(old, &methodSet{})
 	var faults []error
 	failed := map[string]bool{}
 	chain := func(names []string) (c []method) {

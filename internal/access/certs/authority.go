@@ -13,6 +13,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
 )
 
 // Records keeps the keys and certificates of an Authority. The nodes of a cluster share them.
@@ -176,9 +178,7 @@ func renewal(old *x509.Certificate, names []string, now time.Time) (until time.T
 		return until, true
 	}
 	// The clock may still be behind, so a new name must not shorten the certificate.
-	if old.NotAfter.After(until) {
-		until = old.NotAfter
-	}
+	until = clock.Later(until, old.NotAfter)
 	return until, lacksName
 }
 

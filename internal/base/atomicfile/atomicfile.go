@@ -17,6 +17,14 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/intact"
 )
 
+// Write atomically replaces the named file with one that has this content. See Replace.
+func Write(name string, content []byte) error {
+	return Replace(name, func(f *os.File) error {
+		_, err := f.Write(content)
+		return err
+	})
+}
+
 // Replace atomically replaces the named file. It calls write to fill a new file, whose mode is 0600 unless write
 // changes it. On success, the new content is on disk. On failure, the old file is unchanged, unless only the final sync
 // of the directory failed.

@@ -7,6 +7,14 @@ import (
 	"sync"
 )
 
+// Wake signals the goroutine that receives from c. It never blocks: if c has no room, the signal is dropped.
+func Wake(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
 // Start runs each task in a goroutine. stop cancels the tasks' context and waits until they have returned. It may be
 // called more than once, but not by a task.
 func Start(ctx context.Context, tasks ...func(context.Context)) (stop func()) {

@@ -392,10 +392,7 @@ func stalled(q *forward.Queue) error {
 func (s *Store) signaled(text []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	select {
-	case s.copies.signals[string(text)] <- struct{}{}:
-	default:
-	}
+	background.Wake(s.copies.signals[string(text)])
 }
 
 // betweenFiles waits until all recorded messages have been written to files, and then calls f with Store.mu held.

@@ -270,10 +270,7 @@ func (s *Store) create(f *file, content []byte) error {
 	if err := s.Prepare(f.space()); err != nil {
 		return err
 	}
-	return atomicfile.Replace(s.path(f), func(to *os.File) error {
-		_, err := to.Write(content)
-		return err
-	})
+	return atomicfile.Write(s.path(f), content)
 }
 
 // sizeLimit returns the bytes that the files may take.

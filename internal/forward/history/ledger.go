@@ -63,10 +63,7 @@ func (s *Store) KeepLedger(c Catalog, b *broker.Broker, node string) (stop func(
 
 // changed schedules a save of the ledger.
 func (s *Store) changed() {
-	select {
-	case s.unsaved <- struct{}{}:
-	default:
-	}
+	background.Wake(s.unsaved)
 }
 
 func (s *Store) saveChanges(ctx context.Context) {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
 )
@@ -59,9 +60,7 @@ type subject struct {
 
 // add adds a result.
 func (s *subject) add(r *probe.Result) {
-	if r.Start.After(s.seen) {
-		s.seen = r.Start
-	}
+	s.seen = clock.Later(s.seen, r.Start)
 	if r.Missed {
 		return
 	}
@@ -157,9 +156,7 @@ func (s *subject) healthySince() (since time.Time) {
 		if !succeeded(first) {
 			return time.Time{}
 		}
-		if first.Start.After(since) {
-			since = first.Start
-		}
+		since = clock.Later(since, first.Start)
 	}
 	return since
 }

@@ -9,6 +9,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 )
@@ -54,9 +55,7 @@ func (x *item) line(names int) string {
 func itemsOf(ms []Message, now time.Time) (merged []*item) {
 	newest := map[Key]time.Time{}
 	for _, m := range ms {
-		if m.Fired.After(newest[m.Key]) {
-			newest[m.Key] = m.Fired
-		}
+		newest[m.Key] = clock.Later(newest[m.Key], m.Fired)
 	}
 	var all []*item
 	for _, m := range ms {

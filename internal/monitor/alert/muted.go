@@ -28,11 +28,9 @@ func (e *Engine) muted(now time.Time, r *Rule, s *subject) Muted {
 		return Muted{Reason: ByMaintenance}
 	}
 	until := now // the end of the longest silence
-	for _, all := range [][]Silence{e.plan.Silences, e.silences} {
-		for _, x := range all {
-			if x.Until.After(until) && LikeOne(x.Alerts, r.Name) && selects(x.Probes, x.Labels, s.name, s.labels) {
-				until = x.Until
-			}
+	for _, x := range slices.Concat(e.plan.Silences, e.silences) {
+		if x.Until.After(until) && LikeOne(x.Alerts, r.Name) && selects(x.Probes, x.Labels, s.name, s.labels) {
+			until = x.Until
 		}
 	}
 	if until.After(now) {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 )
 
@@ -250,9 +251,7 @@ func (e *Engine) Arrived() (alerts []Alert, undelivered map[Key][]string) {
 			} else {
 				a.To = append(a.To, name)
 			}
-			if r.Arrived.After(a.Told) {
-				a.Told = r.Arrived
-			}
+			a.Told = clock.Later(a.Told, r.Arrived)
 		}
 	}
 	return alerts, undelivered

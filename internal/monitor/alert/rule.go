@@ -76,10 +76,7 @@ func (r *Rule) Compile() error {
 			bad("when", "for example `failed(5) >= 3` or `percentile(95, \"delivery\", 10m) > 500ms`", "%s: %v", r.When, err)
 		}
 	}
-	if len(faults) > 0 {
-		return faults
-	}
-	return nil
+	return faults.Err()
 }
 
 // checkCall validates a function call in the condition.

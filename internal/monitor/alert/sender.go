@@ -11,6 +11,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/base/background"
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/base/retry"
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
 )
@@ -158,7 +160,7 @@ func (s *senders) set(routes map[string]Route) {
 				g.due = time.Time{}
 			}
 		}
-		x.notify()
+		background.Wake(x.wake)
 	}
 	for name, x := range s.ways {
 		if _, there := routes[name]; !there {
@@ -167,16 +169,8 @@ func (s *senders) set(routes map[string]Route) {
 			if s.ctx == nil { // it has no goroutine yet
 				s.dropGroups(x, slices.Sorted(maps.Keys(x.groups)))
 			}
-			x.notify()
+			background.Wake(x.wake)
 		}
-	}
-}
-
-// notify wakes the sender's goroutine.
-func (x *sender) notify() {
-	select {
-	case x.wake <- struct{}{}:
-	default:
 	}
 }
 
@@ -219,20 +213,17 @@ func (s *senders) queue(x *sender, m Message) {
 		return
 	}
 	m.Group = x.route.of(&m)
-	g := x.groups[m.Group]
-	if g == nil {
-		g = &group{}
-		x.groups[m.Group] = g
-	}
+	g := cmp.Or(x.groups[m.Group], &group{})
+	x.groups[m.Group] = g
 	if len(g.news) == 0 {
 		g.due = time.Now().Add(x.route.Wait)
-		if next := g.notified.Add(x.route.Interval); !g.notified.IsZero() && next.After(g.due) {
-			g.due = next
+		if !g.notified.IsZero() {
+			g.due = clock.Later(g.due, g.notified.Add(x.route.Interval))
 		}
 	}
 	x.expedite(g, m)
 	g.news = append(g.news, m)
-	x.notify()
+	background.Wake(x.wake)
 }
 
 // expedite brings a group's next attempt forward if a new message is urgent; mu is held.
@@ -340,9 +331,7 @@ func (s *senders) next(x *sender) (do func(context.Context), due time.Time, gone
 			due = g.due
 		}
 	}
-	if x.resume.After(due) {
-		due = x.resume
-	}
+	due = clock.Later(due, x.resume)
 	return do, due, x.gone
 }
 

@@ -85,10 +85,7 @@ func (e *Engine) save() error {
 	if err != nil || bytes.Equal(b, e.kept) {
 		return err
 	}
-	err = atomicfile.Replace(e.o.File, func(f *os.File) error {
-		_, err := f.Write(b)
-		return err
-	})
+	err = atomicfile.Write(e.o.File, b)
 	if err == nil {
 		e.kept = b
 	}

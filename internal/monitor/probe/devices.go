@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
 )
 
 // deviceTable holds the devices that match the probe's topic filter. It survives reconnects and configuration changes,
@@ -105,9 +107,7 @@ const (
 // time reads the listening clock, which advances only while the probe can receive messages (see deviceTable). mu is
 // held.
 func (t *deviceTable) time(now time.Time) time.Duration {
-	if t.deducted.Before(t.since) {
-		t.deducted = t.since
-	}
+	t.deducted = clock.Later(t.deducted, t.since)
 	if !t.since.IsZero() && now.After(t.deducted) { // step by step, so that a reload cannot change the past
 		t.listened -= t.maintained(t.deducted, now)
 		t.deducted = now

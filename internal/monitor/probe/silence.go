@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -154,10 +155,7 @@ func (r *Run) listen(ctx context.Context, e *deviceListener, hear messageHandler
 				e.refused = fmt.Errorf("a message of %s does not count: %w", name, err)
 				e.mu.Unlock()
 			}
-			select {
-			case came <- struct{}{}:
-			default:
-			}
+			background.Wake(came)
 			return true
 		})
 		e.table.end(time.Now())

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
 )
 
 // States of an agent.
@@ -44,17 +45,13 @@ type agentRecord struct {
 func (x *agentRecord) hear(m *client.Received, b Beat) {
 	at := m.At
 	if m.Retain {
-		if at = b.At.Add(b.Offset); at.After(m.At) {
-			at = m.At
-		}
+		at = clock.Earlier(b.At.Add(b.Offset), m.At)
 	}
 	if x.state(at) != Connected {
 		x.since = at
 	}
 	x.beat = b
-	if at.After(x.seen) {
-		x.seen = at
-	}
+	x.seen = clock.Later(x.seen, at)
 }
 
 func (x *agentRecord) state(now time.Time) string {

@@ -119,9 +119,7 @@ func (a *API) activity(request context.Context, s *api.Server, in *activityIn) (
 	}
 	x := r.subject(e)
 	if e.source == fromProbe {
-		row := r.row(e, false)
-		a.describeWatched([]*DeviceRow{&row})
-		x = r.valueSubject(e, row.Topic)
+		x = r.valueSubject(e, a.topicOf(r, e))
 	}
 	var recorded, others []DeviceEvent
 	if h := a.recorded(); h != nil {

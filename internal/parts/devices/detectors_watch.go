@@ -125,10 +125,7 @@ func (a *API) spaceForDetectors() int {
 func (a *API) watchDetectors(ctx context.Context, r *roster, filter string) (note string, _ error) {
 	missing := slices.DeleteFunc(a.detectorsInUse(r), func(d detector) bool { return !d.needsWatch() || !d.sendsOn(filter) })
 	space := min(a.spaceForDetectors(), len(missing))
-	var watches []monitor.StoredProbe
-	for _, d := range missing[:space] {
-		watches = append(watches, a.detectorWatch(r, d.entry))
-	}
+	watches := each(missing[:space], func(d detector) monitor.StoredProbe { return a.detectorWatch(r, d.entry) })
 	if err := a.monitor.StoreProbes(ctx, watches); err != nil {
 		problem := api.ProblemOf(err)
 		problem.Detail = "the rule was stored, but some detector watches were not: " + problem.Detail

@@ -308,9 +308,10 @@ func (d DeviceDetail) Text() string {
 	return text.String()
 }
 
-func each[T any](all []T, text func(T) string) (texts []string) {
+// each returns the results of f for all elements, or nil if there are none.
+func each[T, R any](all []T, f func(T) R) (results []R) {
 	for _, x := range all {
-		texts = append(texts, text(x))
+		results = append(results, f(x))
 	}
-	return texts
+	return results
 }

@@ -145,12 +145,10 @@ const (
 // client publishes to it, or if another user is allowed to. The parameter own is the set of e's client identifiers. If
 // the history cannot be read, othersSend returns true to be safe.
 func (a *API) othersSend(ctx context.Context, b *broker.Broker, r *roster, e *entry, own map[string]bool, filter string) bool {
-	for _, x := range b.RecentActivity().Activities {
-		if x.Kind == broker.MessagePublished && x.ClientID != "" && !own[x.ClientID] && topic.Match(filter, x.Topic) {
-			return true
-		}
+	isFromOther := func(x broker.Activity) bool {
+		return x.Kind == broker.MessagePublished && x.ClientID != "" && !own[x.ClientID] && topic.Match(filter, x.Topic)
 	}
-	if a.othersOwn(r, e, filter) {
+	if slices.ContainsFunc(b.RecentActivity().Activities, isFromOther) || a.othersOwn(r, e, filter) {
 		return true
 	}
 	h := a.recorded()
@@ -186,10 +184,9 @@ func (a *API) othersOwn(r *roster, e *entry, filter string) bool {
 			continue
 		}
 		asked[o.role()]++
-		for _, f := range a.users.Accounts.TopicsOf(o.user).Publish {
-			if f != "#" && f != declared.Prefix+"#" && topic.Overlap(f, filter) {
-				return true
-			}
+		overlaps := func(f string) bool { return f != "#" && f != declared.Prefix+"#" && topic.Overlap(f, filter) }
+		if slices.ContainsFunc(a.users.Accounts.TopicsOf(o.user).Publish, overlaps) {
+			return true
 		}
 	}
 	return false

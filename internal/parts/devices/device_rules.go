@@ -31,11 +31,7 @@ type DeviceRule struct {
 
 // sentence returns the rule as a line for a terminal.
 func (x DeviceRule) sentence() string {
-	state := x.State
-	if x.Note != "" {
-		state = x.Note
-	}
-	return x.Text + " (" + state + "; probe " + x.Probe + ")"
+	return x.Text + " (" + cmp.Or(x.Note, x.State) + "; probe " + x.Probe + ")"
 }
 
 // storedRules returns the stored rules on this broker's values, sorted by name.

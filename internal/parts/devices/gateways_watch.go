@@ -118,10 +118,7 @@ func (a *API) hasDetectorOn(r *roster, gateway *entry, filter string) bool {
 			return true
 		}
 	}
-	var children []*subject
-	for _, i := range gateway.children() {
-		children = append(children, r.subject(&r.all[i]))
-	}
+	children := each(gateway.children(), func(i int32) *subject { return r.subject(&r.all[i]) })
 	return slices.ContainsFunc(a.shownValues(children...), func(x shown) bool {
 		return slices.ContainsFunc(x.series, func(v DeviceSeries) bool { return v.isDetector && topic.Match(filter, v.Topic) })
 	})

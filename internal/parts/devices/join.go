@@ -198,9 +198,7 @@ func (r *roster) find(text string, admin bool) (found *entry) {
 			if x[1] != text || r.all[i].name == text {
 				return &r.all[i]
 			}
-			if found == nil {
-				found = &r.all[i]
-			}
+			found = cmp.Or(found, &r.all[i])
 		}
 	}
 	for i := 0; i < len(r.all) && found == nil; i++ {

@@ -2,6 +2,7 @@ package devices
 
 import (
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/myelin-mqtt/myelin/internal/base/reading"
@@ -56,12 +57,10 @@ func (a *API) isForgotten(r *roster, v *current.Value) bool {
 	if r.zigbeeAt(v.Topic) >= 0 {
 		return false
 	}
-	for _, n := range r.networks {
-		if strings.HasPrefix(v.Topic, n.Base) && n.ListedAt.Unix() >= v.At.Unix() && n.IsComplete {
-			return true
-		}
+	isListedSince := func(n zigbee.Network) bool {
+		return strings.HasPrefix(v.Topic, n.Base) && n.ListedAt.Unix() >= v.At.Unix() && n.IsComplete
 	}
-	return a.values.IsRemoved(v.Sender)
+	return slices.ContainsFunc(r.networks, isListedSince) || a.values.IsRemoved(v.Sender)
 }
 
 // zigbeeAt returns the index of the Zigbee device that has a topic, or -1. zigbee2mqtt can also send each value on a

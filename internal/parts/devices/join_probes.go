@@ -1,6 +1,7 @@
 package devices
 
 import (
+	"cmp"
 	"context"
 	"strings"
 	"time"
@@ -190,8 +191,6 @@ func (a *API) describeWatched(rows []*DeviceRow) {
 	}) {
 		x := wanted[[2]string{d.Probe, d.Device}]
 		x.Usual = max(x.Usual, int64(d.Usual.Round(time.Second).Seconds()))
-		if x.Topic == "" {
-			x.Topic = d.Topic
-		}
+		x.Topic = cmp.Or(x.Topic, d.Topic)
 	}
 }

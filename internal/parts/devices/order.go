@@ -99,15 +99,12 @@ func lastMessagesOf(b *broker.Broker) lastMessages {
 }
 
 // first returns the n devices with the highest keys among the given indexes, in sorted order.
-func (r *roster) first(some []int32, n int, key func(*entry) int64) (all []*entry) {
+func (r *roster) first(some []int32, n int, key func(*entry) int64) []*entry {
 	top := api.TopN[place]{N: n, Compare: place.compare}
 	for _, i := range some {
 		top.Add(place{key(&r.all[i]), r.all[i].name, r.all[i].source, i})
 	}
-	for _, p := range top.Sorted() {
-		all = append(all, &r.all[p.index])
-	}
-	return all
+	return each(top.Sorted(), func(p place) *entry { return &r.all[p.index] })
 }
 
 // withoutFirst drops the n places that sort first, and returns the rest in no particular order. It rearranges the given

@@ -37,10 +37,7 @@ func (a *API) usualPeriod(ctx context.Context, x *subject) time.Duration {
 // regularPeriod returns the usual interval between updates, which are given newest first. It returns 0 unless three of
 // four intervals are close to it, because events such as those of a door have a median, too.
 func regularPeriod(updates []time.Time, now time.Time) time.Duration {
-	var ages []time.Duration
-	for _, at := range updates {
-		ages = append(ages, now.Sub(at))
-	}
+	ages := each(updates, now.Sub)
 	periods := periodsOf(ages)
 	if periods == nil {
 		return 0

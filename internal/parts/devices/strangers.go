@@ -38,13 +38,12 @@ func strangersOf(refusals []judge.Finding, now time.Time, admin bool) []Stranger
 		}
 		joined[i].Add(&f)
 	}
-	var all []Stranger
-	for _, f := range joined {
-		all = append(all, Stranger{
+	all := each(joined, func(f judge.Finding) Stranger {
+		return Stranger{
 			ClientID: api.Shorten(f.ClientID), User: api.Shorten(f.User), Host: cause.Host(f.Address),
 			Attention: f.Attention(now) != judge.Fine, Problem: problemOf(f.ShownTo(admin)),
-		})
-	}
+		}
+	})
 	return firstStrangers(all)
 }
 

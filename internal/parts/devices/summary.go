@@ -55,10 +55,7 @@ type DeviceTrait struct {
 func (x *DevicesAlike) leavesOut(e *entry) bool { return e.sleeps || (x.cutOff && e.leftCleanly()) }
 
 func (x *DevicesAlike) sentence() string {
-	var traits []string
-	for _, t := range x.Traits {
-		traits = append(traits, t.Kind+" "+t.Value)
-	}
+	traits := each(x.Traits, func(t DeviceTrait) string { return t.Kind + " " + t.Value })
 	text := phrase.Count(x.Count, "device") + " went offline together"
 	if traits != nil {
 		text += ", most of them with " + strings.Join(traits, " and ")
@@ -156,10 +153,7 @@ func (r *roster) outage(left []int32, all int) []int32 {
 // together returns the subset of the given devices that went offline at about the same time, or nil.
 func (r *roster) together(some []int32) []int32 {
 	left := slices.DeleteFunc(slices.Clone(some), func(i int32) bool { return !r.all[i].hasLeft() })
-	var times []int64
-	for _, i := range left {
-		times = append(times, r.all[i].stateSince)
-	}
+	times := each(left, func(i int32) int64 { return r.all[i].stateSince })
 	from, to, ok := judge.Together(times, 0)
 	if !ok {
 		return nil
@@ -194,9 +188,8 @@ func (r *roster) compare(some, all []int32, admin bool) *DevicesAlike {
 			others = append(others, i)
 		}
 	}
-	for _, t := range monitor.Common(r.sample(some, admin), r.sample(others, admin)) {
-		x.Traits = append(x.Traits, DeviceTrait{t.Kind, t.Value, t.Silent, t.Others})
-	}
+	common := monitor.Common(r.sample(some, admin), r.sample(others, admin))
+	x.Traits = each(common, func(t monitor.CommonTrait) DeviceTrait { return DeviceTrait{t.Kind, t.Value, t.Silent, t.Others} })
 	return x
 }
 

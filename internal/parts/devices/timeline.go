@@ -10,6 +10,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/base/reading"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
@@ -54,9 +55,7 @@ func (a *API) timeline(request context.Context, s *api.Server, in *timelineIn) (
 	if err != nil || s.Broker() == nil {
 		return t, err
 	}
-	row := r.row(e, false)
-	a.describeWatched([]*DeviceRow{&row})
-	x := r.valueSubject(e, row.Topic)
+	x := r.valueSubject(e, a.topicOf(r, e))
 	ctx, cancel := context.WithTimeout(request, longRead)
 	defer cancel()
 	traced := a.trace(ctx, []*subject{x}, t.From)
@@ -67,9 +66,7 @@ func (a *API) timeline(request context.Context, s *api.Server, in *timelineIn) (
 		t.History = true
 		t.Incomplete, err = tooSlow(request, cmp.Or(traced, readChart(ctx, h, x, c, t.From, now)))
 		t.Line = x.line(t.From, now)
-		if c.newest.After(now) {
-			t.To = c.newest
-		}
+		t.To = clock.Later(now, c.newest)
 		t.Incomplete = cmp.Or(t.Incomplete, a.history.Incomplete(h, t.From, t.To))
 		if c.sampled {
 			t.Incomplete = cmp.Or(t.Incomplete, "older messages in this busy period are sampled, so a short peak may be missing")
@@ -226,9 +223,7 @@ func (c *chart) addValue(v *reading.Value, m *recorder.Record) {
 		return
 	}
 	at := m.Time()
-	if at.After(c.newest) {
-		c.newest = at
-	}
+	c.newest = clock.Later(c.newest, at)
 	if len(s.updates) < maxUpdates {
 		s.updates = append(s.updates, at)
 	}

@@ -20,10 +20,7 @@ type shown struct {
 
 // shownValues returns the values of some devices: the declared ones, and those that no declared one replaces.
 func (a *API) shownValues(some ...*subject) []shown {
-	var wanted []current.Selection
-	for _, x := range some {
-		wanted = append(wanted, x.selection())
-	}
+	wanted := each(some, (*subject).selection)
 	values := a.values.DeclaredValues()
 	all := make([]shown, len(some))
 	for i, found := range a.values.FindValues(wanted...) {

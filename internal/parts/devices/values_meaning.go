@@ -96,7 +96,7 @@ func namesakes(all []DeviceSeries) (groups [][]*DeviceSeries) {
 
 // differences returns, for each series, the levels of its topic and the keys of its field that the others do not all
 // share at the beginning or the end.
-func differences(some []*DeviceSeries) (texts []string) {
+func differences(some []*DeviceSeries) []string {
 	var all [][]string
 	for _, s := range some {
 		words := slices.Concat(strings.Split(s.Filter, "/"), strings.Split(s.place(), "."))
@@ -113,10 +113,7 @@ func differences(some []*DeviceSeries) (texts []string) {
 			slices.Reverse(words)
 		}
 	}
-	for _, words := range all {
-		texts = append(texts, strings.Join(words, " "))
-	}
-	return texts
+	return each(all, func(words []string) string { return strings.Join(words, " ") })
 }
 
 func beginAlike(all [][]string) bool {

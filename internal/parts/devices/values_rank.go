@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/base/reading"
 	"github.com/myelin-mqtt/myelin/internal/parts/devices/zigbee"
 )
@@ -127,9 +128,7 @@ func markSuperseded(all []DeviceSeries) {
 	for _, same := range namesakes(all) {
 		newest := map[int]time.Time{} // by rank
 		for _, s := range same {
-			if s.At.After(newest[s.rank]) {
-				newest[s.rank] = s.At
-			}
+			newest[s.rank] = clock.Later(newest[s.rank], s.At)
 		}
 		for _, s := range same {
 			keepsPlace := s.isDetector || s.Low || s.staleAt.IsZero()

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/forward"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
@@ -67,9 +68,7 @@ func describeGaps(all []RecordedGap) string {
 	for _, g := range all[1:] {
 		sum.Count += g.Count
 		sum.AtLeast = sum.AtLeast || g.AtLeast
-		if g.To.After(sum.To) {
-			sum.To = g.To
-		}
+		sum.To = clock.Later(sum.To, g.To)
 		if !slices.Contains(reasons, g.Reason) {
 			reasons = append(reasons, g.Reason)
 		}

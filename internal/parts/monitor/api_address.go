@@ -19,10 +19,11 @@ import (
 type serverURL string
 
 func (u serverURL) String() string {
-	scheme, rest, ok := strings.Cut(string(u), "://")
-	if !ok {
-		scheme = ""
-		rest = string(u)
+	scheme := ""
+	rest := string(u)
+	if before, after, ok := strings.Cut(rest, "://"); ok {
+		scheme = before + "://"
+		rest = after
 	}
 	at := strings.LastIndexByte(rest, '@')
 	query := strings.IndexByte(rest, '?')
@@ -34,10 +35,7 @@ func (u serverURL) String() string {
 	default: // either the password has a question mark, or the query an at sign
 		rest = "..."
 	}
-	if ok {
-		return scheme + "://" + rest
-	}
-	return rest
+	return scheme + rest
 }
 
 type testIn struct {

@@ -169,12 +169,10 @@ func hasLabels(m Monitoring, name string, labels map[string]string) bool {
 
 // addCounts adds the counts in f to all[k], creating the entry if necessary.
 func addCounts[K comparable](all map[K]*series.Figures, k K, f *series.Figures) {
-	x := all[k]
-	if x == nil {
-		x = new(series.Figures)
-		all[k] = x
+	if all[k] == nil {
+		all[k] = new(series.Figures)
 	}
-	x.AddCounts(f)
+	all[k].AddCounts(f)
 }
 
 // percent returns the adjusted availability in percent.

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/web"
@@ -185,12 +186,8 @@ func publicIncidents(all []Incident, titles map[string]string) (out []web.Status
 			continue
 		}
 		o := &out[i]
-		if x.From.Before(o.From) {
-			o.From = x.From
-		}
-		if x.To.After(o.To) {
-			o.To = x.To
-		}
+		o.From = clock.Earlier(o.From, x.From)
+		o.To = clock.Later(o.To, x.To)
 		if !slices.Contains(o.Services, titles[x.Probe]) {
 			o.Services = append(o.Services, titles[x.Probe])
 			slices.Sort(o.Services)

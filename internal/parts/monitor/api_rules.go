@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"cmp"
 	"strconv"
 	"time"
 
@@ -44,9 +45,7 @@ func concerned(id string, devices int, matches []probe.Match) Concerned {
 
 // concernedBy describes the devices of a probe with the finding of its alert, which may be nil.
 func (m Monitoring) concernedBy(name string, f *probe.Finding) Concerned {
-	if f == nil {
-		f = new(probe.Finding)
-	}
+	f = cmp.Or(f, new(probe.Finding))
 	return concerned(m.Alerts.Device(name), f.Devices, f.Matches)
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
@@ -163,9 +164,7 @@ func runs(ctx context.Context, m Monitoring, in *runsIn) (page api.Page[RunInfo]
 		if last, err = readRunKey(in.Cursor); err != nil {
 			return page, api.ErrCursor
 		}
-		if end := time.UnixMicro(last.at + 1); end.Before(q.To) {
-			q.To = end
-		}
+		q.To = clock.Earlier(q.To, time.UnixMicro(last.at+1))
 	}
 	err = m.Results.Results(q, false, func(r *probe.Result) bool {
 		key := keyOf(r)

@@ -149,12 +149,10 @@ func (g *timeGroup) add(i, steps int, f *series.Figures) {
 func (g *timeGroup) measure(in *timelineIn, limits []int64) {
 	quantile := func(p probe.Phase, at float64) []float64 {
 		all := make([]float64, len(g.steps))
-		some := false
 		for i := range g.steps {
 			all[i] = math.Round(g.steps[i].Phases[p].Quantile(at)) / 1000
-			some = some || all[i] > 0
 		}
-		if !some {
+		if !slices.ContainsFunc(all, func(v float64) bool { return v > 0 }) {
 			return nil
 		}
 		return all

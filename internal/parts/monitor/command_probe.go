@@ -278,8 +278,8 @@ const maxProbeFile = 1 << 20
 
 // inFlags rewrites a validation error so that it names command-line flags instead of YAML fields.
 func inFlags(err error) error {
-	var faults fault.Faults
-	if !errors.As(err, &faults) {
+	faults, ok := errors.AsType[fault.Faults](err)
+	if !ok {
 		return err
 	}
 	for i, f := range faults {

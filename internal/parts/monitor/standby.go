@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/monitor"
+	"github.com/myelin-mqtt/myelin/internal/monitor/alert"
 	"github.com/myelin-mqtt/myelin/internal/server/cluster/standby"
 )
 
@@ -82,12 +83,7 @@ func (t monitorTurn) Alerting(since time.Time) bool {
 	if t.Hub != nil { // a second hub would take the agents' results away from the runner
 		return false
 	}
-	for _, a := range t.Alerts.Alerts() {
-		if a.Firing() && len(a.To) > 0 && a.Told.After(since) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(t.Alerts.Alerts(), func(a alert.Alert) bool { return a.Firing() && len(a.To) > 0 && a.Told.After(since) })
 }
 
 // namesInCluster returns the listener URLs with this machine's host address removed, for use in probe names. The names

@@ -19,6 +19,7 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/access/acl"
 	"github.com/myelin-mqtt/myelin/internal/access/identity"
+	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
@@ -118,21 +119,14 @@ func (s *Service) apply(records []store.Record) {
 	s.mu.Lock()
 	s.changed.add(effect, records)
 	s.mu.Unlock()
-	s.notify()
-}
-
-func (s *Service) notify() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	background.Wake(s.wake)
 }
 
 // Replaced notes that a user has logged in with its new password, so that Run revokes the old password. It does not
 // block.
 func (s *Service) Replaced(u *identity.User) {
 	s.renewed.Store(u.Name, u.Password)
-	s.notify()
+	background.Wake(s.wake)
 }
 
 // Run applies changes of users and roles to the clients of b, until ctx ends.
@@ -158,7 +152,7 @@ func (s *Service) Run(ctx context.Context, b *broker.Broker) {
 				some := s.endOldPasswords(ctx)
 				busy.Store(false)
 				if some {
-					s.notify() // more passwords may have been replaced meanwhile
+					background.Wake(s.wake) // more passwords may have been replaced meanwhile
 				}
 			})
 		}

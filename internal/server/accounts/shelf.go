@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
@@ -60,10 +61,7 @@ func (s *Shelf[T]) Follow(catalog store.Catalog, changed chan<- struct{}, log *s
 			}
 			s.all[name] = x
 		}
-		select {
-		case changed <- struct{}{}:
-		default:
-		}
+		background.Wake(changed)
 	})
 }
 

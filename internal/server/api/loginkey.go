@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"os"
 	"slices"
 	"time"
 
@@ -98,10 +97,7 @@ func (l *logins) save() error {
 	if l.file == "" {
 		return nil
 	}
-	return atomicfile.Replace(l.file, func(f *os.File) error {
-		_, err := f.Write(l.format())
-		return err
-	})
+	return atomicfile.Write(l.file, l.format())
 }
 
 // follow keeps the signing key and the logouts in sync with the catalog c.

@@ -92,8 +92,7 @@ func openCerts(cfg config.Config, issuer certs.Issuer, log *slog.Logger) (all []
 // certFaults converts an error from loading certificates to a list of faults. The parameter name is used as the
 // location of any fault that does not mention a file.
 func certFaults(name string, err error) (all fault.Faults) {
-	var fs fault.Faults
-	errors.As(err, &fs)
+	fs, _ := errors.AsType[fault.Faults](err)
 	for _, f := range fs {
 		f.Where = cmp.Or(f.Where, name)
 		all = append(all, f)

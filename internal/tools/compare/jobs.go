@@ -215,8 +215,7 @@ func (t *trial) update() error {
 
 func (t *trial) idle() error {
 	t.messages = nil
-	l := t.link()
-	return t.service.idle(t.ctx, l, time.Hour)
+	return t.service.idle(t.ctx, t.link(), time.Hour)
 }
 
 // breaks runs the job in which the network fails on every tenth reading. The failures alternate between losing the

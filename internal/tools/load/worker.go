@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 )
 
@@ -59,10 +60,7 @@ func (w *worker) offer(p *publisher) {
 		w.loop.wake()
 		return
 	}
-	select {
-	case w.wake <- struct{}{}:
-	default:
-	}
+	background.Wake(w.wake)
 }
 
 func (w *worker) hasReady() bool {

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/base/budget"
 	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 	"github.com/myelin-mqtt/myelin/internal/base/reading"
@@ -82,13 +83,6 @@ func (d *declarations) reportIgnored(m *current.Message, why error) {
 	d.feed.o.Log.Warn("a declaration is ignored", "client", api.Shorten(m.Client), "topic", api.Shorten(m.Topic), "why", why)
 }
 
-func (d *declarations) signal() {
-	select {
-	case d.arrived <- struct{}{}:
-	default:
-	}
-}
-
 // senderOf identifies the owner of a declaration. What a bridge or a sink passes on is of unknown origin.
 func (d *declarations) senderOf(client string, then *logins) (from current.Sender) {
 	if client == "" || strings.HasPrefix(client, "$") {
@@ -124,7 +118,7 @@ func (d *declarations) put(m *current.Message, then *logins) error {
 		d.period.Until = m.Millis
 	}
 	if d.registry.Revision() != before {
-		d.signal()
+		background.Wake(d.arrived)
 	}
 	return err
 }
@@ -154,7 +148,7 @@ func (d *declarations) offer(m current.Message) {
 	}
 	d.inboxBytes += size
 	d.inbox = append(d.inbox, m)
-	d.signal()
+	background.Wake(d.arrived)
 }
 
 func (d *declarations) readInbox() {
@@ -184,7 +178,7 @@ func (d *declarations) remove(test func(*declared.Declaration) bool) {
 	defer d.mu.Unlock()
 	d.registry.Remove(test)
 	if d.registry.Revision() != d.indexed {
-		d.signal()
+		background.Wake(d.arrived)
 	}
 }
 
@@ -196,7 +190,7 @@ func (d *declarations) apply() {
 	d.readInbox()
 	began := time.Now()
 	if began.Before(d.next) {
-		d.signal()
+		background.Wake(d.arrived)
 		return
 	}
 	x := d.newIndex()
@@ -249,7 +243,7 @@ func (d *declarations) follow(x *declared.Index) {
 		d.mu.Lock()
 		maps.Copy(d.unread, topics)
 		d.mu.Unlock()
-		d.signal()
+		background.Wake(d.arrived)
 	}
 }
 

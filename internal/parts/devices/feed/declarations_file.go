@@ -6,6 +6,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
@@ -113,7 +114,7 @@ func (d *declarations) skipUntil(millis int64) {
 	defer d.mu.Unlock()
 	d.period.Until = max(d.period.Until, millis)
 	d.saved = math.MaxUint64 // no revision
-	d.signal()
+	background.Wake(d.arrived)
 }
 
 // keep applies and stores the changes, until ctx ends.

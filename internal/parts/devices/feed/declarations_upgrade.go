@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
 	"github.com/myelin-mqtt/myelin/internal/observe/declared"
 )
@@ -39,7 +40,7 @@ func (d *declarations) recoverForgotten(before time.Time) {
 		wasRemovedOnPurpose := x.HasDetector() || slices.ContainsFunc(x.Entities, d.namesRemovedUser)
 		return !known[x.Topic] && wasRemovedOnPurpose
 	})
-	d.signal()
+	background.Wake(d.arrived)
 }
 
 // namesRemovedUser reports whether a level of an entity's topic is the name of a removed user.

@@ -268,8 +268,5 @@ func (f *Feed) Reloaded(c history.Settings) {
 	}
 	f.logins.clear() // the history may stop keeping presence messages
 	f.adjustBypass()
-	select {
-	case f.reconfigured <- struct{}{}:
-	default:
-	}
+	background.Wake(f.reconfigured)
 }

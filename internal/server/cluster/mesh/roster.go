@@ -129,10 +129,7 @@ func (r *roster) save() error {
 	if err != nil || bytes.Equal(content, r.saved) {
 		return err
 	}
-	err = atomicfile.Replace(r.path, func(f *os.File) error {
-		_, err := f.Write(content)
-		return err
-	})
+	err = atomicfile.Write(r.path, content)
 	if err != nil {
 		return fmt.Errorf("save the members of the cluster: %w", err)
 	}

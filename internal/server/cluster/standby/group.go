@@ -24,6 +24,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 )
 
@@ -133,10 +134,7 @@ func (g *Group) Withdraw() { g.set(func(s *status) { s.Configured = false }) }
 // SetDrained sets whether the node is drained. A drained node runs the monitor only if no other node can.
 func (g *Group) SetDrained(drained bool) {
 	g.set(func(s *status) { s.Drained = drained })
-	select {
-	case g.wake <- struct{}{}:
-	default:
-	}
+	background.Wake(g.wake)
 }
 
 // Configured reports whether a node within reach has a monitor.
