@@ -214,7 +214,7 @@ func (m *Message) Text() string {
 	switch m.State {
 	case Removed:
 		say("the alert, its probe or its location was changed or removed from the configuration, so you will not be " +
-			"notified when the problem is resolved")
+			"notified when the problem ends")
 	case Unmeasured:
 		say("the problem may still exist")
 	}

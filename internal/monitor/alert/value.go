@@ -179,7 +179,7 @@ func (m *Message) valueText() string {
 	}
 	switch {
 	case m.State == Removed:
-		say("the rule was removed, so you will not be notified when the problem is resolved")
+		say("the rule was removed, so you will not be notified when the problem ends")
 	case m.State == Unmeasured:
 		say("the problem may still exist")
 	case m.Finding.Devices > len(listed) && !m.over():

@@ -26,7 +26,7 @@ type DeliveryReason struct {
 	Reason string    `json:"reason" doc:"A short name, such as same identifier, session ended, no subscription, similar topic, not permitted, too early, publisher refused, queue full, nothing published or delivered. docs/tasks/wire.md has the full list."`
 	Text   string    `json:"text"`
 	Hint   string    `json:"hint,omitempty" doc:"What to change, or where to look next."`
-	Count  int       `json:"count,omitempty" doc:"Number of messages or connections, as far as the broker has records."`
+	Count  int       `json:"count,omitempty" doc:"Number of messages or connections that the broker has recorded."`
 	Last   time.Time `json:"last,omitzero" doc:"When it last happened."`
 
 	verdict Verdict

@@ -378,7 +378,7 @@ func TestRulesThatCannotWorkAreRefused(t *testing.T) {
 			"above: ":                      {Device: "freezer", Value: "Temperature", Above: "warm"},
 			"already exists":               {Device: "boiler", Value: "Temperature", Above: "70"},
 			"filter: does not match":       {Device: "freezer", Value: "Temperature", Above: "1", Filter: "tele/+/STATE"},
-			"true now, which means closed": {Device: "door", Value: "contact", Is: "open"},
+			"is true, which means closed":  {Device: "door", Value: "contact", Is: "open"},
 			"is not a number":              {Device: "door", Value: "contact", Below: "1"},
 			"zigbee2mqtt repeats":          {Device: "door", Value: "battery", Silent: "1h"},
 			"is not a zigbee2mqtt gateway": {Device: "freezer", All: "detectors"},

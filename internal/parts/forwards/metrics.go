@@ -48,7 +48,7 @@ func AddMetrics(s *metrics.Scrape, all []forward.Status) {
 			limit.Add(float64(f.MaxQueued), f.Name)
 		}
 	}
-	each("oldest_age_seconds", "How long the oldest queued message has waited. For the history, reported only while writes fail.",
+	each("oldest_age_seconds", "How long the oldest queued message has waited. For the history, 0 unless writes are failing.",
 		func(f *forward.Status) float64 {
 			if f.Oldest.IsZero() || (f.Holds && f.State == forward.Up) {
 				return 0

@@ -157,7 +157,7 @@ type newProbeIn struct {
 	Payload   string          `json:"payload,omitempty" doc:"The message to publish."`
 	Retained  bool            `json:"retained,omitempty" doc:"For the kind subscribe: accept the retained message."`
 	Silent    string          `json:"silent,omitempty" doc:"For the kinds silence and online: how long a device may be silent or offline, such as 10m. For the kind value: how long a value may go without an update."`
-	Device    string          `json:"device,omitempty" doc:"For the kinds silence, online and value: all topics belong to this one device."`
+	Device    string          `json:"device,omitempty" doc:"For the kinds silence, online and value: name of the one device that all topics belong to."`
 	Username  string          `json:"username,omitempty" doc:"User name. Empty: none or, on this broker, the monitor's own user."`
 	Password  api.SecretParam `json:"password,omitempty" doc:"Password."`
 	Insecure  bool            `json:"insecure,omitempty" doc:"Accept any certificate."`

@@ -128,7 +128,7 @@ type userFields struct {
 	Attribute []string `json:"attribute,omitempty" doc:"NAME=VALUE, for %{NAME} in role rules. NAME= removes an attribute."`
 	ClientID  *string  `json:"client_id,omitempty" doc:"The only client ID that the user may use. Empty: any."`
 	Method    []string `json:"method,omitempty" doc:"Other authentication methods allowed for this user, such as certificate or jwt."`
-	Plain     *bool    `json:"plain,omitempty" doc:"The user connects without TLS."`
+	Plain     *bool    `json:"plain,omitempty" doc:"Allow the user to connect without TLS."`
 }
 
 func (f *userFields) fields() accounts.Fields {

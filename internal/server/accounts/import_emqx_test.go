@@ -58,7 +58,7 @@ func TestABadRowOfEMQXStopsTheImport(t *testing.T) {
 	f("bcrypt", good, "2: password_hash is not a bcrypt hash")
 	f("plain", good, "2: the user has a salt")
 	f("sha256:suffix", good+"b,,,false", "3: the user has neither")
-	f("sha256:suffix", good+"b,SUM,1.23457E+31,false", "3: a spreadsheet has rounded")
+	f("sha256:suffix", good+"b,SUM,1.23457E+31,false", "3: a spreadsheet rounded")
 	f("sha256:suffix", good+"b,SUM,5f1c,maybe", "3: is_superuser is")
 	f("sha256:suffix", "user_id,password_hash\na,SUM", "2: there is no salt")
 	f("sha256:suffix", "user_id,password\na,SUM", "no password_hash")

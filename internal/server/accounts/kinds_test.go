@@ -169,7 +169,7 @@ func TestReleasedNamesGetANote(t *testing.T) {
 	_, err := k.Import(t.Context(), Actor{}, []byte("user,kind\nShed.1,esphome\n"), ImportOptions{})
 	k.must(err)
 	for name, want := range map[string]bool{"Porch": true, "1": true, "Shed.1": true, "porch": false} {
-		if notes := k.settings(name).Notes; strings.Contains(fmt.Sprint(notes), "cannot use the name") != want {
+		if notes := k.settings(name).Notes; strings.Contains(fmt.Sprint(notes), "is not valid in some topics") != want {
 			t.Errorf("%s: got the notes %q, want a note about the name to be %v", name, notes, want)
 		}
 	}

@@ -62,7 +62,7 @@ func (k Kind) Settings(l Login) Settings {
 	s := Settings{Host: l.host(), Port: l.port(), TLS: !l.Plain}
 	s.Text, s.Notes = k.settings(&l)
 	if hint := k.nameHint(l.User); hint != "" {
-		s.Notes = append(s.Notes, "The name "+l.User+" is not valid in some topics of "+k.Title+". Use another name: "+hint+".")
+		s.Notes = append(s.Notes, "The name "+l.User+" is not valid in some topics of "+k.Title+". Add another user, and "+hint+".")
 	}
 	if l.Plain {
 		s.Notes = append(s.Notes, "This connection is not encrypted: others on the network can read the password.")

@@ -58,7 +58,7 @@ type AccessUser struct {
 	Stored     bool              `json:"stored,omitempty" doc:"The user is stored and can be changed here. Only stored users have the fields below."`
 	Disabled   bool              `json:"disabled,omitempty"`
 	Kind       string            `json:"kind,omitempty"`
-	Plain      bool              `json:"plain,omitempty" wide:"1" doc:"The user connects without TLS."`
+	Plain      bool              `json:"plain,omitempty" wide:"1" doc:"Allow the user to connect without TLS."`
 	ClientID   string            `json:"client_id,omitempty" wide:"1" doc:"The only client ID the user may use."`
 	Attributes map[string]string `json:"attributes,omitempty"`
 	Methods    []string          `json:"methods,omitempty" wide:"1" doc:"Other authentication methods that the user may use."`
