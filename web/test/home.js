@@ -72,6 +72,23 @@ export class Home {
     for (const name of sleepers) await this.clients[name].end()
   }
 
+  /** The connected ESPHome nodes send their discovery messages. */
+  discoverNodes() {
+    for (const name of nodes) {
+      const config = {
+        name: 'Temperature',
+        stat_t: `${name}/sensor/temperature/state`,
+        unit_of_meas: '°C',
+        dev: { ids: name, name },
+      }
+      this.clients[name].publish(
+        `homeassistant/sensor/${name}/temperature/config`,
+        JSON.stringify(config),
+        true,
+      )
+    }
+  }
+
   /** Each connected device sends its values. */
   report() {
     /** @param {string} user @param {string} topic @param {unknown} value */

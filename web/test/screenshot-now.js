@@ -12,8 +12,17 @@ try {
   await page.setViewport({ width: 1280, height: 640 })
   await logIn(page, program)
   await home.start()
+  for (const name of Object.keys(home.clients).filter((it) => it.startsWith('shellyplus')))
+    await program.ctl('user', 'remove', name)
+  home.discoverNodes()
   await home.breakThree()
-  await showsAll(page, 'freezer and 2 more need attention.', 'Self-test Both passing', 'Low battery')
+  await showsAll(
+    page,
+    'freezer and 2 more need attention.',
+    'Self-test Both passing',
+    'Low battery',
+    '19.5 °C',
+  )
   await page.screenshot({ path: `${images}now.webp`, quality: 80 })
   await openView(page, 'devices', 'parent=zigbee')
   await showsAll(page, 'Battery low')
