@@ -205,7 +205,7 @@ func (x *brokerLocator) tokens(c *cobra.Command) (t tokenPlace, err error) {
 	}
 	o, ok := api.Find(part.Operations(x.parts), "token-list")
 	if !ok && t.file == "" {
-		return t, errors.New("Myelin was built without stored tokens")
+		return t, errors.New("this build does not support stored tokens")
 	} else if !ok {
 		return t, nil
 	}

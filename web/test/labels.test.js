@@ -21,7 +21,12 @@ const discovered = {
   Washer: ['binary_sensor', 'water_alarm', 'moisture', 'OFF'],
   'Shed door': ['binary_sensor', 'door_state_simple', 'door', 'ON'],
   Fountain: ['switch', 'switch', undefined, 'ON'],
-  'A sensor with a name that is far too long for one cell': ['sensor', 'valve_mode', undefined, 'Rinsing, 12 minutes remain (eco 40)'],
+  'A sensor with a name that is far too long for one cell': [
+    'sensor',
+    'valve_mode',
+    undefined,
+    'Rinsing, 12 minutes remain (eco 40)',
+  ],
 }
 
 test('labels and words', async (t) => {
@@ -79,7 +84,8 @@ test('labels and words', async (t) => {
       Fountain: 'On',
       'Hall motion': 'Clear Occupancy',
       Safe: 'true Child lock',
-      'A sensor with a name that is far too long for one cell': 'Rinsing, 12 minutes remain (eco 40) Valve mode',
+      'A sensor with a name that is far too long for one cell':
+        'Rinsing, 12 minutes remain (eco 40) Valve mode',
     })
     await looksRight(page, 'labels')
   })

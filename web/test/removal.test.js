@@ -100,7 +100,9 @@ test('the commands on its page remove a device', async (t) => {
   await t.test('a Zigbee device', async () => {
     radio.publish('zigbee2mqtt/bridge/devices', '[{"friendly_name":"Back door"}]', true)
     radio.publish('zigbee2mqtt/Back door', '{"contact":true}', true)
-    await shell(await show('zigbee:Back door', 'Remove the device in zigbee2mqtt', "-t 'zigbee2mqtt/Back door'"))
+    await shell(
+      await show('zigbee:Back door', 'Remove the device in zigbee2mqtt', "-t 'zigbee2mqtt/Back door'"),
+    )
     assert.doesNotMatch(await shell('myelin ctl retained list'), /zigbee2mqtt\/Back door/)
   })
 
