@@ -46,6 +46,7 @@ func (t *Table) interpret(m *numbered, from Sender, wants func(field string) boo
 	place := entry{millis: m.Millis, number: m.number, source: m.Source}
 	for _, r := range (*d).Read(&m.Message, from, wants) {
 		e := place.with(&r)
+		e.detail.isWill = m.Client == "" && !m.Source.IsRetained()
 		if r.Text == "" {
 			e = place.as(isNull, r.Field)
 		}

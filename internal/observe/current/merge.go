@@ -48,6 +48,7 @@ type entry struct {
 type detail struct {
 	topic, path, unit string
 	changed           int64 // see Value.Changed
+	isWill            bool  // see Value.IsWill
 }
 
 // These are the approximate sizes with their places in maps and slices, apart from strings.
@@ -117,7 +118,7 @@ func (e entry) with(r *reading.Reading) entry {
 	e.onMains = r.OnMains
 	e.raw = r.Raw
 	if r.Topic != r.Filter || r.Path != r.Field || r.Unit != "" || reading.IsDeclared(r.Field) {
-		e.detail = &detail{r.Topic, r.Path, r.Unit, e.millis}
+		e.detail = &detail{topic: r.Topic, path: r.Path, unit: r.Unit, changed: e.millis}
 	}
 	switch r.Detection() {
 	case reading.Alarm:

@@ -51,6 +51,7 @@ type Value struct {
 	Sender     Sender
 	At         time.Time
 	Changed    time.Time // since when a declared value has had its text
+	IsWill     bool      // no client has sent this declared value, as with a will; false if it was restored from a file
 	Source     Source
 	Failed     bool      // the device has since reported that the sensor has no value
 	AlarmSince time.Time // zero unless the value is an alarm
@@ -283,6 +284,7 @@ func (t *Table) valueOf(g *group, e *entry) Value {
 	if d := t.inbox.declarations.Load(); d != nil && reading.IsDeclared(e.field) {
 		(*d).Describe(&v.Reading)
 		v.Changed = time.UnixMilli(e.detail.changed).UTC()
+		v.IsWill = e.detail.isWill
 	}
 	v.Failed = g.find(isNull, e.field).follows(e) || (isOnBus(e.field) && g.find(isBusRead, "").follows(e))
 	if e.alarm {

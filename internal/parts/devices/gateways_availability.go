@@ -7,7 +7,6 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
 	"github.com/myelin-mqtt/myelin/internal/observe/declared"
-	"github.com/myelin-mqtt/myelin/internal/parts/devices/visits"
 )
 
 // A gateway may stay connected when its radio fails, and only set an availability that its devices share to offline, as
@@ -106,8 +105,8 @@ func (r *roster) lastValueBehind(gateway *entry, values declared.Values) (last i
 // must expire first.
 const lateWillLimit = 20 * time.Minute
 
-// overruleLateWills takes back an "offline" that arrived soon after a gateway had connected, if values of its
-// devices have followed. A will has no sender, so only its time and its topic show that it is one.
+// overruleLateWills takes back an "offline" that arrived soon after a gateway had connected, if values of its devices
+// have followed. It must be on a shared topic, or be a will on a topic that the new connection has published to.
 func (j *declaredJoin) overruleLateWills(gateway *entry, devices []entry) {
 	if !gateway.Connected {
 		return
@@ -115,7 +114,8 @@ func (j *declaredJoin) overruleLateWills(gateway *entry, devices []entry) {
 	lastValue := j.lastValueBehind(gateway, j.values)
 	connected := timeOf(gateway.connectedAt())
 	mayBeWill := func(source *declared.Entity, v *current.Value) bool {
-		return isOff(v) && (j.declarations.IsShared(source) || j.endedOldConnection(gateway, v.Changed.Unix()))
+		isGatewayWill := v.IsWill && v.Sender.Client == gateway.ID
+		return isOff(v) && (isGatewayWill || j.declarations.IsShared(source))
 	}
 	for i := range devices {
 		for _, v := range devices[i].availability(j.values, mayBeWill) {
@@ -126,26 +126,6 @@ func (j *declaredJoin) overruleLateWills(gateway *entry, devices []entry) {
 			}
 		}
 	}
-}
-
-// endedOldConnection reports whether an earlier connection of a gateway's user broke at a time, in Unix seconds. The
-// first seconds do not count, because the gateway then announces its dead devices.
-func (j *declaredJoin) endedOldConnection(gateway *entry, at int64) bool {
-	const startTime = 5
-	return at-gateway.connectedAt() >= startTime && slices.ContainsFunc(j.breaks()[gateway.User], func(v *visits.Visit) bool {
-		return v.Began/1000 < gateway.connectedAt() && time.UnixMilli(v.Ended).Sub(timeOf(at)).Abs() < 2*time.Second
-	})
-}
-
-// brokenVisits returns the last connections that ended with a will, by user.
-func (a *API) brokenVisits() map[string][]*visits.Visit {
-	byUser := map[string][]*visits.Visit{}
-	for _, v := range a.visits.Copy() {
-		if isBroken(v.Cause) {
-			byUser[v.User] = append(byUser[v.User], v)
-		}
-	}
-	return byUser
 }
 
 // mayBeOldWill reports whether an "offline" of a connected gateway may be the will of an earlier connection. If it is
