@@ -204,17 +204,17 @@ func (x *inquiry) neverSeen(id string) string {
 func (x *inquiry) mixUp(id string) string {
 	for _, a := range slices.Backward(x.Activities) {
 		if a.Kind == broker.ClientConnected && strings.EqualFold(strings.TrimSpace(a.ClientID), strings.TrimSpace(id)) {
-			return quote(a.ClientID) + " has"
+			return quote(a.ClientID) + " has connected"
 		}
 	}
 	if login := x.lastLogin(id); !login.At.IsZero() {
-		return "a user of that name has, with client ID " + quote(login.ClientID)
+		return "a user with that name has connected with client ID " + quote(login.ClientID)
 	}
 	var clause string
 	var connected time.Time
 	for _, a := range x.Activities {
 		if how := otherName(&a, id); how != "" {
-			clause = quote(a.ClientID) + " has, " + how
+			clause = quote(a.ClientID) + " has connected " + how
 			connected = a.At
 		}
 	}

@@ -56,7 +56,7 @@ var firstQuestions = []question{
 	},
 	{
 		name: "name in the topics of a client", play: connectPlug,
-		ask: whyIn{Client: "kitchen"}, reason: "no session", fact: `"DVES_1" has, with that name`,
+		ask: whyIn{Client: "kitchen"}, reason: "no session", fact: `"DVES_1" has connected with that name`,
 	},
 	{
 		name: "address of a refused client", rules: guestReads,
