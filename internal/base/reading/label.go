@@ -61,6 +61,7 @@ var plainWords = map[string]string{
 }
 
 var (
+	separators      = strings.NewReplacer("_", " ", "-", " ")
 	camelCase       = regexp.MustCompile(`(\p{Ll}{2})(\p{Lu}\p{Ll})`)
 	hasInnerCapital = regexp.MustCompile(`^\p{Ll}\p{Lu}`) // as in pH and kWh
 )
@@ -71,13 +72,12 @@ var fillerWords = strings.Fields("air alarm co level sensor simple state status 
 // ReadableName returns the label of a value, without the name of its device. The device class, which may be "",
 // replaces a name that adds nothing to it, or that only appends a few letters to the name of the device.
 func ReadableName(device, name, class string) string {
-	normalize := strings.NewReplacer("_", " ", "-", " ").Replace
 	isAbbreviation := false
-	if n := len(device) + 1; n > 1 && len(name) > n && strings.EqualFold(normalize(name[:n]), normalize(device+" ")) {
+	if n := len(device) + 1; n > 1 && len(name) > n && strings.EqualFold(separators.Replace(name[:n]), separators.Replace(device+" ")) {
 		name = name[n:]
 		isAbbreviation = len(name) <= 3 && strings.Trim(name, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") == ""
 	}
-	addsToClass := slices.ContainsFunc(strings.Fields(strings.ToLower(normalize(name))), func(word string) bool {
+	addsToClass := slices.ContainsFunc(strings.Fields(strings.ToLower(separators.Replace(name))), func(word string) bool {
 		return !slices.Contains(fillerWords, word) && !slices.Contains(strings.Split(class, "_"), word)
 	})
 	if class != "" && (isAbbreviation || !addsToClass) {
