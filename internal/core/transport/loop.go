@@ -17,6 +17,8 @@ type loop struct {
 	exit bool          // set by the loop itself to end
 	ep   *epoll        // only in the reactor
 	wake chan struct{} // only in the goroutine driver
+
+	untrimmed atomic.Int32 // number of its TLS connections that keep their input buffers
 }
 
 // Requests to the owner of a connection, as bits of Conn.posted.
@@ -27,6 +29,7 @@ const (
 	doTimer            // goroutine driver: the timer has fired
 	doStart            // reactor: register the new connection
 	doHandshake        // the TLS handshake has finished, or can read more
+	doTrim             // trim the TLS input buffers
 )
 
 // post is an entry of a mailbox. If c is nil, it is for the loop itself.
@@ -181,6 +184,9 @@ func (c *Conn) run(t *Turn, err error) {
 	}
 	if do&doFlush != 0 {
 		t.dirty = append(t.dirty, c)
+	}
+	if do&doTrim != 0 {
+		c.tls().trimDelayed()
 	}
 	if do&doTimer != 0 {
 		c.checkDeadline(t)

@@ -23,6 +23,11 @@ type tlsConn struct {
 	eof  bool   // the peer has finished sending, but earlier data must still be processed
 	safe bool   // the handshake was successful
 
+	// Used by the owner only; see afterRead.
+	untrimmed bool   // the connection keeps its input buffers until doTrim
+	reads     uint8  // how often it was read in readTick, up to busyReads
+	readTick  uint32 // the tick of the last counted read
+
 	// Used by the owner only, until the connection is admitted.
 	delayed bool   // the handshake has waited for the server so long that the client may give up
 	slack   uint16 // additional ticks before a slow client is closed to make room; see mustMakeRoom
@@ -210,7 +215,7 @@ func (c *Conn) tlsInput(t *Turn, b []byte) {
 	if l.eof && !c.ended && c.pause == running {
 		c.end(t, io.EOF)
 	}
-	l.trim()
+	l.afterRead(t)
 	c.mu.Lock() // tls.Conn.Read may have queued replies
 	if !c.gone && l.unsent() {
 		c.touch(t)

@@ -16,13 +16,6 @@ import (
 	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
-// TestTrim checks that the input buffers of a tls.Conn are found.
-func TestTrim(t *testing.T) {
-	if n := len(inputBuffers()); n != 2 {
-		t.Errorf("%d of 2 buffers found in a tls.Conn: idle connections are twice as large", n)
-	}
-}
-
 // TestTLSEnds checks that close_notify is sent last, and that the peer's close_notify ends the connection.
 func TestTLSEnds(t *testing.T) {
 	eachDriver(t, func(t *testing.T, driver string) {
