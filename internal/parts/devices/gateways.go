@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
+	"github.com/myelin-mqtt/myelin/internal/observe/declared"
 )
 
 // How long a gateway may be offline.
@@ -100,17 +101,16 @@ func (r *roster) lastingAddresses(e *entry) []string {
 
 // gatewayClients returns the clients that declare or send for the users of gateways whose watches know them by a
 // detector.
-func (a *API) gatewayClients() map[string]bool {
+func (a *API) gatewayClients(devices []*declared.Device) map[string]bool {
 	addresses := map[string]bool{}
 	for _, p := range a.storedProbes() {
 		if address, isGateway := strings.CutPrefix(p.Address, gatewayOfPrefix); isGateway {
 			addresses[address] = true
 		}
 	}
-	if len(addresses) == 0 || a.values == nil {
+	if len(addresses) == 0 {
 		return nil
 	}
-	devices := a.values.Index().Devices
 	users := map[string]bool{}
 	for _, d := range devices {
 		users[d.From.User] = users[d.From.User] || isWatched(d, addresses)

@@ -308,25 +308,22 @@ func (j *joined) isOutdated(age time.Duration, values *feed.Feed) bool {
 // join builds a roster from all sources. The order of the steps matters, because each builds on the earlier steps.
 func (a *API) join(ctx context.Context, s *api.Server, reports []nodeReport, period time.Duration) *roster {
 	r := &roster{at: time.Now(), others: map[string]int32{}}
+	var discovery feed.Discovery
 	if s.Broker() != nil {
 		r.recent = sync.OnceValue(func() lastMessages { return lastMessagesOf(s.Broker()) })
-		gateways := a.addClients(r, s)
+		discovery = a.values.Discovery()
+		gateways := a.addClients(r, s, discovery.Index)
 		a.addReports(r, s, reports, period)
 		a.addZigbee(ctx, r, gateways)
-	}
-	var values declared.Values
-	if a.values != nil {
-		discovery := a.values.Discovery()
-		values = discovery.Values
 		a.addDeclared(r, discovery)
 	}
 	a.addProbes(ctx, r, s.Broker())
 	if a.values != nil {
-		a.addAlarms(r, values)
+		a.addAlarms(r, discovery.Values)
 	}
 	a.addMatches(ctx, r, s.Broker())
 	r.addRefusalsAtHosts()
-	r.applySharedAvailability(values)
+	r.applySharedAvailability(discovery.Values)
 	r.markDownGateways(a.started)
 	r.markDeadDetectors(a.started)
 	r.applyVerdicts()

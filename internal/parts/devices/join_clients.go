@@ -11,13 +11,14 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
+	"github.com/myelin-mqtt/myelin/internal/observe/declared"
 	"github.com/myelin-mqtt/myelin/internal/parts/devices/visits"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
 // addClients adds to r the broker's sessions, the clients that have left, and the stored users. It returns the last
 // connection of each zigbee2mqtt gateway, keyed by the gateway's base topic.
-func (a *API) addClients(r *roster, s *api.Server) (gateways map[string]*visits.Visit) {
+func (a *API) addClients(r *roster, s *api.Server, declarations *declared.Index) (gateways map[string]*visits.Visit) {
 	var left map[string]*visits.Visit
 	if a.visits != nil {
 		left = a.visits.Copy()
@@ -42,7 +43,7 @@ func (a *API) addClients(r *roster, s *api.Server) (gateways map[string]*visits.
 	j := clientJoin{roster: r, table: a.table, several: map[string][]int32{}, visits: map[int32]*visits.Visit{}}
 	j.probes = a.storedProbes()
 	j.lastOfGateway = gateways
-	j.gatewayClients = a.gatewayClients()
+	j.gatewayClients = a.gatewayClients(declarations.Devices)
 	isOwn := hidden.Get(s.Broker()).IsOwnClient
 	hidden.Get(s.Broker()).EachClient(func(c *snapshot.Client) {
 		if !isOwn(c.ID) {

@@ -68,8 +68,8 @@ func TestExpiredValuesOutweighAvailability(t *testing.T) {
 // rosterWith builds a roster of clients and declared devices from a changed snapshot of the declarations.
 func (h *ruledHome) rosterWith(change func(*feed.Discovery)) *roster {
 	r := &roster{at: time.Now(), others: map[string]int32{}}
-	h.api.addClients(r, h.server)
 	discovery := h.api.values.Discovery()
+	h.api.addClients(r, h.server, discovery.Index)
 	change(&discovery)
 	h.api.addDeclared(r, discovery)
 	return r
