@@ -242,7 +242,6 @@ homes: ## thirty random homes for 45 days and two for 400, with a clock that jum
 bench: build ## compare with other brokers, and write the figures of the documents (BENCH="-run q0" for a part, on the screen only)
 	$(STATIC_GO) run ./test/bench/cmd $(or $(BENCH),-write)
 	$(if $(BENCH),,$(STATIC_GO) run ./test/bench/cmd -users -write)
-	$(if $(BENCH),,$(STATIC_GO) run ./test/bench/cmd -storm 10000 -write)
 
 bench-long: build ## the same for the long measurements: millions of sessions, subscriptions and messages, TLS, the monitor
 	$(STATIC_GO) run ./test/bench/cmd -long -brokers mosquitto,mochi -write

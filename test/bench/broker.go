@@ -52,9 +52,6 @@ const myelin, mosquitto = "Myelin", "Mosquitto"
 
 // runs reports whether the broker takes part in a load.
 func (b Broker) runs(l Load) bool {
-	if l.Storm {
-		return b.Role == Product || b.Role == Rival
-	}
 	if l.Loops > 0 {
 		return b.Role == Product || b.Role == Earlier || b.Name == flashMQ || b.Name == mosquitto
 	}

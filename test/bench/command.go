@@ -50,7 +50,7 @@ func parse(args []string, errs io.Writer) (o options, err error) {
 	run := f.String("run", "", "run the loads whose names match this regular `expression`, long ones too")
 	f.BoolVar(&o.long, "long", false, "run the long measurements instead of the main ones")
 	f.BoolVar(&o.users, "users", false, "run the measurements with stored users instead, beside Mosquitto")
-	f.IntVar(&o.storm, "storm", 0, "run the reconnect storms instead, with this `number` of devices")
+	f.IntVar(&o.storm, "storm", 0, "run only the reconnect storms, with this `number` of devices")
 	f.BoolVar(&o.write, "write", false, "put the results into the documents")
 	brokers := f.String("brokers", "flashmq,earlier,mosquitto,nats,mochi,forwarder", "the peers of Myelin")
 	f.Float64Var(&o.seconds, "seconds", publishedSeconds, "how long each run is measured")
@@ -60,7 +60,7 @@ func parse(args []string, errs io.Writer) (o options, err error) {
 	f.BoolVar(&o.list, "list", false, "list the loads and exit")
 	f.StringVar(&o.myelin, "myelin", filepath.Join("bin", "myelin"), "`path` of Myelin")
 	f.StringVar(&o.earlier, "earlier", "4f0ab76b", "the `commit` of the earlier Myelin")
-	f.StringVar(&o.flashMQ, "flashmq", os.Getenv("FLASHMQ"), "`path` of FlashMQ (default: the variable FLASHMQ)")
+	f.StringVar(&o.flashMQ, "flashmq", os.Getenv("FLASHMQ"), "`path` of FlashMQ (default: the variable FLASHMQ, or PATH)")
 	f.StringVar(&o.mosquitto, "mosquitto", os.Getenv("MOSQUITTO"), "`path` of Mosquitto (default: the variable MOSQUITTO, or PATH)")
 	f.StringVar(&o.clusters, "clusters", "", "compare clusters instead: a `list` of numbers of nodes, and nats")
 	f.IntVar(&o.synced, "synced", 0, "compare with RabbitMQ instead, with this `number` of persistent sessions")
@@ -74,8 +74,8 @@ func parse(args []string, errs io.Writer) (o options, err error) {
 	if o.users {
 		o.brokers = []string{"mosquitto"}
 	}
-	if o.storm > 0 { // these take no part, so they need not be built
-		o.brokers = slices.DeleteFunc(o.brokers, func(name string) bool { return name == "earlier" || name == "forwarder" })
+	if o.storm > 0 { // the others take no part, so they need not be built
+		o.brokers = slices.DeleteFunc(o.brokers, func(name string) bool { return !slices.Contains(frontPeers, name) })
 	}
 	aboutLoads := o.storm != 0 || o.users || o.long || o.list || o.clusters != "" || o.json != "" || *run != ""
 	switch {
@@ -87,8 +87,8 @@ func parse(args []string, errs io.Writer) (o options, err error) {
 		return o, fmt.Errorf("-write needs rounds of at least %d seconds", publishedSeconds)
 	case o.users && o.long:
 		return o, errors.New("choose either -users or -long")
-	case o.storm < 0 || (o.storm > 0 && (o.users || o.long || o.clusters != "")):
-		return o, errors.New("-storm takes a positive number, and does not work with -users, -long or -clusters")
+	case o.storm < 0 || (o.storm > 0 && (o.users || o.long || o.write || o.clusters != "")):
+		return o, errors.New("-storm takes a positive number, and does not work with -users, -long, -write or -clusters")
 	case o.devices != 0 && (o.devices < minDevices || o.devices > maxDevices):
 		return o, fmt.Errorf("-devices has to be between %d and %d", minDevices, maxDevices)
 	case o.devices != 0 && (aboutLoads || o.synced != 0):
@@ -116,7 +116,7 @@ func (o options) loads() []Load {
 		if o.run != nil {
 			return !o.run.MatchString(l.Name)
 		}
-		return l.Long != o.long || l.aboutUsers() != o.users || l.Storm != (o.storm > 0)
+		return l.Long != o.long || l.aboutUsers() != o.users
 	})
 }
 

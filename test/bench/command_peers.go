@@ -10,15 +10,20 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
 // natsServer is built in the version that Myelin embeds.
 const natsServer = "github.com/nats-io/nats-server/v2"
 
+// frontPeers are the brokers in the README's table.
+var frontPeers = []string{"flashmq", "mosquitto"}
+
 var errNoSuchPeer = errors.New("the brokers are myelin, flashmq, earlier, mosquitto, nats, mochi and forwarder")
 
-// find returns Myelin and its peers, some of which it builds in dir. A peer that is missing is left out with a comment.
+// find returns Myelin and its peers, some of which it builds in dir. A missing peer is left out with a comment, unless
+// the documents need it.
 func find(ctx context.Context, o options, dir string, env *Env) ([]Broker, error) {
 	path, err := findProgram(o.myelin)
 	if err != nil {
@@ -26,13 +31,15 @@ func find(ctx context.Context, o options, dir string, env *Env) ([]Broker, error
 	}
 	brokers := []Broker{Myelin(path)}
 	for _, name := range o.brokers {
-		if name == "myelin" || (name == "flashmq" && o.flashMQ == "") {
+		if name == "myelin" {
 			continue
 		}
+		isNamed := name == "flashmq" && o.flashMQ != ""
+		isPublished := o.write && slices.Contains(frontPeers, name)
 		switch b, err := peer(ctx, name, o, filepath.Join(dir, name)); {
 		case err == nil:
 			brokers = append(brokers, b)
-		case errors.Is(err, errNoSuchPeer), name == "flashmq":
+		case errors.Is(err, errNoSuchPeer), isNamed, isPublished:
 			return nil, fmt.Errorf("find %s: %w", name, err)
 		default:
 			env.Comments = append(env.Comments, fmt.Sprintf("Left out: %s (%v).", name, err))
@@ -47,7 +54,7 @@ func peer(ctx context.Context, name string, o options, path string) (_ Broker, e
 	switch name {
 	case "flashmq":
 		broker = FlashMQ
-		path, err = findProgram(o.flashMQ)
+		path, err = findProgram(cmp.Or(o.flashMQ, name))
 	case "mosquitto":
 		broker = Mosquitto
 		if path, err = findProgram(cmp.Or(o.mosquitto, name)); err != nil && o.mosquitto == "" {

@@ -3,113 +3,45 @@
 package bench
 
 import (
-	"bytes"
 	"context"
-	"errors"
-	"fmt"
-	"net/http"
-	"os"
-	"path/filepath"
-	"time"
+	"net"
+	"sync/atomic"
 
-	dto "github.com/prometheus/client_model/go"
-	"github.com/prometheus/common/expfmt"
-	"github.com/prometheus/common/model"
-
-	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	"github.com/myelin-mqtt/myelin/internal/tools/load"
 )
 
-// tryFleet measures `myelin monitor` on the generator's core. The plan's clients are the number of probes, and its rate
-// is the runs per second.
-func tryFleet(x *trial) error {
-	const rounds = 3 // that each probe runs, at least
-	n := x.load.Plan.Clients
-	every := time.Duration(float64(n) / x.load.Plan.Rate * float64(time.Second))
-	m, err := launch(x.ctx, monitorOf(x.p, n, every), Load{}, -1, x.p.setup.Dir)
-	if err != nil {
-		return err
+// fleetLoads lists the loads of a fleet: many devices send to a few backends, and each waits for its PUBACK.
+func fleetLoads() []Load {
+	full := fan(load.FanIn, 10_000, 4, 1, 256, 1)
+	paced := full
+	paced.Rate = 10_000
+	all := []Load{
+		{Name: "fleet-paced", Title: "10,000 devices, 10,000/s", Goal: 1, Plan: paced, Figures: latencies},
+		{Name: "fleet", Title: "10,000 devices, full speed", Goal: 0.71, Plan: full},
+		generated("fleet-init-paced", "10,000 devices, 10,000/s, generated configuration", paced),
+		generated("fleet-init", "10,000 devices, full speed, generated configuration", full),
 	}
-	defer m.stop()
-	for wait := rounds*every + x.t.Settle; ; wait = every {
-		if err := clock.Sleep(x.ctx, wait); err != nil {
-			return fmt.Errorf("wait for the runs of %d probes: %w%s", n, err, m.said())
-		}
-		// With fewer runs the result means nothing. Those that a slow machine leaves out count as missed.
-		if runs, err := x.readMonitor(m); err != nil || runs >= float64(rounds*n)/2 {
-			return err
+	for i := range all {
+		all[i].Fleet = true
+		if all[i].Init {
+			all[i].Trial = trySettled
 		}
 	}
+	return all
 }
 
-// readMonitor records the figures of a monitor, and returns how often its probes have run.
-func (x *trial) readMonitor(m *process) (runs float64, err error) {
-	cpu, _, err := m.meter()
-	if err != nil {
-		return 0, err
-	}
-	peak, err := m.peak() // before the scrape, which needs memory too
-	if err != nil {
-		return 0, err
-	}
-	all, err := scrape(x.ctx, "http://"+m.setup.Addr.String()+"/metrics")
-	if err != nil {
-		return 0, fmt.Errorf("ask the monitor: %w%s", err, m.said())
-	}
-	if runs = sum(all["myelin_probe_runs_total"]); runs == 0 {
-		return 0, nil
-	}
-	x.got["missed"], x.got["failed"] = sum(all["myelin_probe_missed_total"]), sum(all["myelin_probe_failures_total"])
-	x.got["late"] = bound(all["myelin_monitor_start_delay_seconds"], 0.99) * 1e3
-	x.got["cpu"] = cpu.Seconds() * 1e3 / runs
-	x.got["peak"] = float64(peak) / 1e6
-	return runs, nil
+// trySettled is tryRules with more time. The first message of each topic costs Myelin more than the later ones, and
+// its garbage collector runs rarely with so many TLS connections.
+func trySettled(x *trial) error {
+	x.t.Measure *= 2
+	x.t.Warm = x.t.Measure * 3 / 4
+	return tryRules(x)
 }
 
-// monitorOf is the monitor of the program that p runs, with n probes of p.
-func monitorOf(p *process, n int, every time.Duration) Broker {
-	return Broker{Name: "monitor", Path: p.path, Command: func(s Setup) ([]string, error) {
-		var b bytes.Buffer
-		fmt.Fprintf(&b, "http: {listen: %q}\ndefaults: {interval: %v, target: %q}\nprobes:\n", s.Addr, every, p.setup.url())
-		for i := range n {
-			fmt.Fprintf(&b, "  - name: probe %d\n", i)
-		}
-		file := filepath.Join(s.Dir, "monitor.yaml")
-		return []string{p.path, "monitor", "--config", file}, os.WriteFile(file, b.Bytes(), 0o600)
-	}}
-}
-
-// scrape reads metrics as Prometheus does.
-func scrape(ctx context.Context, url string) (map[string]*dto.MetricFamily, error) {
-	q, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		return nil, err
+// dialAsDevices returns a dial function that gives each connection the address of the next device.
+func dialAsDevices() func(ctx context.Context, network, address string) (net.Conn, error) {
+	var devices atomic.Int64
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		return deviceDialer(int(devices.Add(1))).DialContext(ctx, network, address)
 	}
-	a, err := http.DefaultClient.Do(q)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = a.Body.Close() }()
-	if a.StatusCode != http.StatusOK {
-		return nil, errors.New(a.Status)
-	}
-	p := expfmt.NewTextParser(model.UTF8Validation)
-	return p.TextToMetricFamilies(a.Body)
-}
-
-func sum(f *dto.MetricFamily) (n float64) {
-	for _, m := range f.GetMetric() {
-		n += m.GetCounter().GetValue()
-	}
-	return n
-}
-
-// bound is the end of the bucket that has the quantile q of the one histogram in f.
-func bound(f *dto.MetricFamily, q float64) float64 {
-	h := f.GetMetric()[0].GetHistogram()
-	for _, b := range h.GetBucket() {
-		if float64(b.GetCumulativeCount()) >= q*float64(h.GetSampleCount()) {
-			return b.GetUpperBound()
-		}
-	}
-	return h.GetSampleSum()
 }

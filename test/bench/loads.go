@@ -25,6 +25,7 @@ type Load struct {
 	History bool // Myelin keeps all messages
 	Init    bool // Myelin has the generated configuration
 	Keep    bool // sessions have to outlive the broker's process, as far as it can do that
+	Fleet   bool // the clients are spread over many IP addresses
 
 	// Loops is the number of Myelin's event loops and of FlashMQ's threads. The brokers then share all cores with the
 	// generator. 0 means one loop on a core of its own.
@@ -42,7 +43,7 @@ type Load struct {
 	Aims    aims     // for some of these figures
 
 	Long  bool // it is not part of the main run
-	Storm bool // it belongs to the reconnect storms, which have a run of their own
+	Storm bool // it belongs to the reconnect storms, which have a table of their own
 	Alone bool // only Myelin runs it
 	Once  bool // it has one round; only for a load that Myelin runs alone
 }
@@ -73,18 +74,18 @@ func Loads() []Load {
 	for i := range long {
 		long[i].Long = true
 	}
-	return slices.Concat(deliveries(), []Load{
+	return slices.Concat(fleetLoads(), deliveries(), []Load{
 		idle("idle", "10,000 idle connections, one subscription each", "connection", 10_000, 1, ""),
 		{
 			Name:  "store-q1",
 			Title: "messages of 256 B at QoS 1 for 1000 offline sessions",
 			Plan:  load.Plan{Load: load.Offline, Publishers: 10, Subscribers: 1000, Size: 256, QoS: 1, Window: 100},
 			Keep:  true, Trial: tryStore,
-			Figures: []Figure{{"rate", "acknowledged per second"}, {"lost", "acknowledged, and lost by `kill -9`"}},
+			Figures: []Figure{{"rate", "acknowledged per second"}, {"lost-share", "acknowledged, and lost by `kill -9`, %"}},
 		},
 		bridged(myelin),
 		bridged(mosquitto),
-		withInit(),
+		generated("init", "100 pairs, generated configuration", pairs(1, 256, 500)),
 		recorded(),
 		quiet(),
 	}, historyLoads(), loopLoads(), long, userLoads(), stormLoads(stormDevices))
@@ -100,7 +101,10 @@ func fan(kind load.Kind, publishers, subscribers int, qos packet.QoS, size, wind
 	return load.Plan{Load: kind, Publishers: publishers, Subscribers: subscribers, Size: size, QoS: qos, Window: window}
 }
 
-// deliveries lists the loads of the first table.
+// latencies are the figures of a load with a pace.
+var latencies = []Figure{{"p50", "median latency, µs"}, {"p99", "99th percentile, µs"}}
+
+// deliveries lists the loads of the first table that have fewer clients than a fleet.
 func deliveries() []Load {
 	paced := pairs(1, 256, 0)
 	durable := pairs(1, 256, 500)
@@ -113,7 +117,6 @@ func deliveries() []Load {
 	wildcards := pairs(1, 256, 50)
 	wildcards.Topics = 1000
 	wildcards.Filter = "%c/%n/#"
-	latency := []Figure{{"p50", "median latency, µs"}, {"p99", "99th percentile, µs"}}
 	return []Load{
 		{Name: "p2p-q0", Title: "256 B, QoS 0", Goal: 0.3, Plan: pairs(0, 256, 1000)},
 		{Name: "p2p-q1", Title: "256 B, QoS 1", Goal: 0.55, Plan: pairs(1, 256, 500)},
@@ -126,10 +129,10 @@ func deliveries() []Load {
 		{Name: "fanin-q1", Title: "256 B, 1000 to 5", Goal: 0.7, Plan: fan(load.FanIn, 1000, 5, 1, 256, 2)},
 		{Name: "shared-q1", Title: "256 B, 1000 to 5 that share", Goal: 0.7, Plan: fan(load.Shared, 1000, 5, 1, 256, 2)},
 		{Name: "wildcards", Title: "100,000 wildcard filters", Goal: 0.6, Plan: wildcards},
-		{Name: "paced", Title: "10,000 messages/s", Goal: 0.9, Plan: paced, Figures: latency},
+		{Name: "paced", Title: "10,000 messages/s", Goal: 0.9, Plan: paced, Figures: latencies},
 		{Name: "slow", Title: "500 messages/s", Goal: 0.9, Plan: slow},
 		{Name: "durable", Title: "persistent sessions", Goal: 0.8, Plan: durable, Keep: true},
-		{Name: "durable-paced", Title: "persistent sessions, 10,000/s", Goal: 0.95, Plan: both, Keep: true, Figures: latency},
+		{Name: "durable-paced", Title: "persistent sessions, 10,000/s", Goal: 0.95, Plan: both, Keep: true, Figures: latencies},
 		secured("secured", "TLS, users and ACLs", 0.6, pairs(1, 256, 500)),
 		secured("secured-paced", "TLS, users and ACLs, 10,000/s", 0.9, paced),
 	}
@@ -158,8 +161,8 @@ func idle(name, title, unit string, clients, topics int, filter string) Load {
 // trials lists what is measured with sessions that outlive their connections, with retained messages, and with TLS.
 func trials() []Load {
 	return []Load{
-		fleet(2000, 10*time.Second),
-		fleet(1000, time.Second),
+		monitored(2000, 10*time.Second),
+		monitored(1000, time.Second),
 		{
 			Name: "tls", Title: "2,000 idle TLS connections", TLS: true, Trial: tryTLS,
 			Figures: []Figure{
@@ -234,13 +237,13 @@ func trials() []Load {
 // mb ends the titles of figures about memory.
 const mb = " resident, MB"
 
-// fleet is the load of a monitor that runs n probes at an interval.
-func fleet(n int, every time.Duration) Load {
+// monitored is the load of a monitor that runs n probes at an interval.
+func monitored(n int, every time.Duration) Load {
 	return Load{
 		Name:  fmt.Sprintf("monitor-%d", n),
 		Title: fmt.Sprintf("`myelin monitor` on one core, %d probes every %v", n, every),
 		Alone: true,
-		Trial: tryFleet,
+		Trial: tryMonitor,
 		Plan:  load.Plan{Clients: n, Rate: float64(n) / every.Seconds()},
 		Figures: []Figure{
 			{"missed", "runs missed"},

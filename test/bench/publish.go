@@ -14,23 +14,23 @@ import (
 // benchmarks is the document with all results.
 const benchmarks = "docs/reference/benchmarks.md"
 
-// Publish puts the results into the documents of the repository at root. The main run, the long one, that with
-// users and the storms each have their own sections.
+// Publish puts the results into the documents of the repository at root. The main run, the long one and that
+// with users each have their own sections.
 func (r *Report) Publish(root string) error {
 	r = r.forDocuments()
 	document := filepath.Join(root, benchmarks)
 	if r.Loads[0].aboutUsers() {
 		return replace(document, "users", r.others()+r.logins()+r.method())
 	}
-	if r.Loads[0].Storm {
-		return replace(document, "storm", r.others()+r.method())
-	}
 	if r.Loads[0].Long {
 		return replace(document, "long", r.others()+r.method())
 	}
+	storms := r.only(func(l Load) bool { return l.Storm })
+	rest := r.only(func(l Load) bool { return !l.Storm })
 	return errors.Join(
 		replace(document, "summary", r.summary()),
-		replace(document, "details", r.others()+r.rates()+r.method()),
+		replace(document, "details", rest.others()+r.rates()+r.method()),
+		replace(document, "storm", storms.others()),
 		replace(document, "loops", r.loops()),
 		replace(filepath.Join(root, "README.md"), "front", r.front()),
 		os.WriteFile(filepath.Join(root, "docs/images/benchmarks.svg"), []byte(r.chart()), 0o644))
@@ -44,6 +44,13 @@ func (r *Report) forDocuments() *Report {
 	c.Results = slices.DeleteFunc(slices.Clone(r.Results), func(x Result) bool {
 		return !slices.ContainsFunc(c.Brokers, func(b Broker) bool { return b.Name == x.Broker })
 	})
+	return &c
+}
+
+// only returns a copy of the report with some of its loads.
+func (r *Report) only(keep func(Load) bool) *Report {
+	c := *r
+	c.Loads = slices.DeleteFunc(slices.Clone(r.Loads), func(l Load) bool { return !keep(l) })
 	return &c
 }
 

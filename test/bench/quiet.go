@@ -4,6 +4,7 @@ package bench
 
 import (
 	"errors"
+	"math"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
@@ -21,6 +22,7 @@ func quiet() Load {
 		Name: "quiet", Title: "the generated configuration, mostly idle", Plan: load.Plan{Clients: 100},
 		Users: 1, Rules: true, Init: true, Keep: true, Trial: tryQuiet,
 		Figures: []Figure{
+			{"resident", "resident memory without clients, MiB"},
 			{"wakeups", "wake-ups a second without clients"},
 			{"sensor-cpu", "CPU time of a visit with a will, µs"},
 			{"sensor-bytes", "bytes that such a visit writes to the disk"},
@@ -32,7 +34,7 @@ func quiet() Load {
 }
 
 func tryQuiet(x *trial) error {
-	if err := errors.Join(x.storeRole(), x.allowPlain(), x.countWakeups()); err != nil {
+	if err := errors.Join(x.storeRole(), x.allowPlain(), x.measureRest()); err != nil {
 		return err
 	}
 	return errors.Join(x.measureVisits("sensor", sensorVisit), x.measureVisits("esphome", espHomeVisit))
@@ -73,10 +75,13 @@ func (x *trial) allowPlain() error {
 	return x.call("user-set", map[string]any{"user": user(0), "plain": true})
 }
 
-func (x *trial) countWakeups() error {
-	if err := clock.Sleep(x.ctx, x.t.Settle); err != nil {
+// measureRest records the memory and the wake-ups of a broker without clients.
+func (x *trial) measureRest() error {
+	resident, err := x.rest()
+	if err != nil {
 		return err
 	}
+	x.got["resident"] = math.Round(resident / (1 << 20))
 	before, err := x.p.wakeups()
 	if err := errors.Join(err, clock.Sleep(x.ctx, x.t.Settle)); err != nil {
 		return err

@@ -14,11 +14,9 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/tools/load"
 )
 
-// recorded returns the load of withInit, but the other brokers get a subscriber that records all messages.
+// recorded returns a load on the generated configuration. The other brokers get a subscriber that records all messages.
 func recorded() Load {
-	l := withInit()
-	l.Name = "recorded"
-	l.Title = "the same, but the other brokers have a subscriber that writes a file"
+	l := generated("recorded", "the same, but the other brokers have a subscriber that writes a file", pairs(1, 256, 500))
 	l.Plan.Count = 200_000
 	l.Trial = tryRecorded
 	return l

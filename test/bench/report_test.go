@@ -27,7 +27,7 @@ func TestNumber(t *testing.T) {
 func sample() *Report {
 	r := &Report{
 		Loads: []Load{
-			{Name: "p2p-q0", Title: "small", Goal: 0.5},
+			{Name: "p2p-q1", Title: "small", Goal: 0.5},
 			{Name: "b", Title: "<large>", Goal: 0.7, Figures: []Figure{{"cpu", "µs"}}, Aims: aims{"cpu": "2"}},
 			{Name: "c", Title: "third", Goal: 1}, {Name: "d", Title: "fourth", Goal: 1},
 		},
@@ -42,9 +42,9 @@ func sample() *Report {
 	for _, l := range r.Loads {
 		add(l.Name, "Myelin", 1, 2.5, 10)
 	}
-	add("p2p-q0", flashMQ, 2, 20, 20)
-	add("p2p-q0", "slow", 30)
-	add("p2p-q0", "old", 0.8)
+	add("p2p-q1", flashMQ, 2, 20, 20)
+	add("p2p-q1", "slow", 30)
+	add("p2p-q1", "old", 0.8)
 	add("b", flashMQ, 0.8, 2, 8)
 	add("c", "slow", 3)
 	add("d", "slow", 4)
@@ -138,7 +138,8 @@ func TestPublish(t *testing.T) {
 		t.Error("documents that do not exist are written")
 	}
 	root := copyDocuments(t)
-	_, long, _ := strings.Cut(readDocument(t, root, document), "<!-- end of loops -->")
+	_, rest, _ := strings.Cut(readDocument(t, root, document), "<!-- end of loops -->")
+	long, _, _ := strings.Cut(rest, "<!-- storm:")
 	if err := r.Publish(root); err != nil {
 		t.Fatal(err)
 	}
@@ -162,6 +163,27 @@ func TestPublish(t *testing.T) {
 	contains(t, readDocument(t, root, document), first, r.forDocuments().others()+r.method()+"<!-- end of long")
 	if replace(filepath.Join(root, document), "other", "") == nil {
 		t.Error("a section without markers is written")
+	}
+}
+
+func TestFrontSaysWhatACrashLoses(t *testing.T) {
+	r := Report{Brokers: []Broker{{Name: myelin, Role: Product}, {Name: "all"}, {Name: "some"}}}
+	for broker, share := range map[string]float64{myelin: 0, "all": 100, "some": 40} {
+		r.Results = append(r.Results, Result{Load: "store-q1", Broker: broker, Figures: figures{"lost-share": share}})
+	}
+	contains(t, r.front(), "lost in a crash | none | all since the last save | 40 % |\n")
+}
+
+func TestFrontRowsAreMeasured(t *testing.T) {
+	loads := options{}.loads()
+	for _, row := range frontRows {
+		isMeasured := slices.ContainsFunc(loads, func(l Load) bool {
+			hasFigure := slices.ContainsFunc(l.Figures, func(f Figure) bool { return f.Key == row.key })
+			return l.Name == row.load && (row.key == "" || hasFigure)
+		})
+		if !isMeasured {
+			t.Errorf("the main run has no load %s with the figure %q", row.load, row.key)
+		}
 	}
 }
 

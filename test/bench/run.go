@@ -200,7 +200,11 @@ func complete(plan load.Plan, t Timing) load.Plan {
 }
 
 func (p *process) runner(l Load) *load.Runner {
-	return &load.Runner{Target: load.Target{Name: p.name, Options: p.options(l.Version), Dial: load.Dial, Meter: p.meter}}
+	o := p.options(l.Version)
+	if l.Fleet {
+		o.Dial = dialAsDevices()
+	}
+	return &load.Runner{Target: load.Target{Name: p.name, Options: o, Dial: load.Dial, Meter: p.meter}}
 }
 
 // options are those of every client: no keep alive, so that nothing but the load is sent, and no topic aliases or

@@ -33,7 +33,7 @@ func TestMyelin(t *testing.T) {
 		if l.Name == "monitor-1000" {
 			p.Rate = float64(p.Clients)
 		}
-		if p.Load == load.P2P {
+		if p.Load == load.P2P || l.Fleet {
 			p.Subscribers = p.Publishers
 		}
 		return l
@@ -47,7 +47,7 @@ func TestMyelin(t *testing.T) {
 		switch l.Name {
 		case "p2p-q0-tls", "durable", "paced", "subs", "bridge-myelin", "monitor-1000",
 			"store-q1", "store-alone", "heavy-sessions", "heavy-retained", "users-login", "users-roles", "users-million",
-			"wildcards", "secured", "init", "recorded", "quiet", "history-full", "loops-4-q1":
+			"wildcards", "secured", "init", "recorded", "quiet", "history-full", "loops-4-q1", "fleet", "fleet-init-paced":
 			loads = append(loads, small(l))
 		}
 	}

@@ -22,10 +22,10 @@ func secured(name, title string, goal float64, plan load.Plan) Load {
 	return Load{Name: name, Title: title, Goal: goal, Plan: plan, TLS: true, Users: 1, Rules: true, Trial: tryRules}
 }
 
-// withInit returns a secured load on the file that `myelin init` writes. It has no goal, because the others
-// keep no history.
-func withInit() Load {
-	l := secured("init", "the generated configuration, with TLS, users, ACLs and message history", 0, pairs(1, 256, 500))
+// generated returns a secured load on the file that `myelin init` writes. It has no goal, because the others keep no
+// history.
+func generated(name, title string, plan load.Plan) Load {
+	l := secured(name, title, 0, plan)
 	l.Init = true
 	l.Plan.JSON = true
 	return l

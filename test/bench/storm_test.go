@@ -35,21 +35,21 @@ func TestStorm(t *testing.T) {
 	}
 }
 
-// TestPublishStorm checks that the storm changes only its own section.
+// TestPublishStorm checks that the main run puts the storms into their own section, and into the README.
 func TestPublishStorm(t *testing.T) {
 	r := &Report{
-		Env:     Env{Rounds: 3},
-		Loads:   options{storm: 2000}.loads(),
+		Loads:   options{}.loads(),
 		Brokers: []Broker{{Name: myelin, Role: Product}},
-		Results: []Result{{Load: "storm-rsa", Broker: myelin, Figures: figures{"seconds": 120, "share": 14}}},
+		Results: []Result{{Load: "storm-rsa", Broker: myelin, Figures: figures{"seconds": 17, "share": 100}}},
 	}
 	root := copyDocuments(t)
-	before, _, _ := strings.Cut(readDocument(t, root, document), "<!-- storm:")
-	_, after, _ := strings.Cut(readDocument(t, root, document), "<!-- end of storm -->")
 	if err := r.Publish(root); err != nil {
 		t.Fatal(err)
 	}
-	contains(t, readDocument(t, root, document), before, after,
-		"| 2,000 devices, RSA-2048 |", "|  | connected by then, % | 14 |", "Medians of up to 3 rounds.")
-	contains(t, readDocument(t, root, "README.md"), readDocument(t, "../..", "README.md"))
+	before, section, _ := strings.Cut(readDocument(t, root, document), "<!-- storm:")
+	contains(t, section, "| 10,000 devices, RSA-2048 |", "|  | connected by then, % | 100 |")
+	if strings.Contains(before, "connected by then") {
+		t.Error("the storms are also in an earlier table")
+	}
+	contains(t, readDocument(t, root, "README.md"), "over TLS | 17 s |\n")
 }

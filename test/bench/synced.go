@@ -23,13 +23,19 @@ type synced struct {
 // syncedPairs is the number of publishers and of subscribers. RabbitMQ is slow to create more in each round.
 const syncedPairs = 20
 
+// syncedPace is the rate of the paced loads, in messages per second. Three nodes of RabbitMQ can keep it.
+const syncedPace = 500
+
 // rows lists the results of measure.
 func (s synced) rows() []Figure {
 	sessions := number(float64(s.sessions)) + " sessions"
+	paced := number(syncedPace) + " messages/s"
 	return []Figure{
-		{"online-cpu", "CPU time for a message to an online session, µs"},
+		{"online-paced-cpu", paced + ": CPU time for a message to an online session, µs"},
+		{"offline-paced-cpu", paced + ": CPU time for a message to an offline session, µs"},
+		{"online-cpu", "full speed: CPU time for a message to an online session, µs"},
 		{"online-rate", "such messages per second"},
-		{"offline-cpu", "CPU time for a message to an offline session, µs"},
+		{"offline-cpu", "full speed: CPU time for a message to an offline session, µs"},
 		{"offline-rate", "such messages per second"},
 		{"sessions-memory", "resident memory with " + sessions + ", MiB"},
 		{"empty-cpu", "CPU at rest without sessions, % of a core"},
@@ -41,8 +47,9 @@ func (s synced) rows() []Figure {
 // measure takes all results from the running nodes of a cluster. Memory comes before the loads, which inflate it.
 func (s synced) measure(ctx context.Context, c Cluster, all nodes) (figures, error) {
 	got := figures{}
-	deliver := func(key string, kind load.Kind) error {
+	deliver := func(key string, kind load.Kind, rate float64) error {
 		plan := fan(kind, syncedPairs, syncedPairs, 1, 256, c.window)
+		plan.Rate = rate
 		plan.Durable = kind == load.P2P
 		medians, err := s.plan.medians(ctx, all, plan)
 		got[key+"-cpu"] = medians["total-cpu"]
@@ -56,8 +63,10 @@ func (s synced) measure(ctx context.Context, c Cluster, all nodes) (figures, err
 		{"rest without sessions", func() error { return s.rest(ctx, all, "empty", got) }},
 		{"create sessions", func() error { return s.createSessions(ctx, all) }},
 		{"rest with sessions", func() error { return s.rest(ctx, all, "sessions", got) }},
-		{"publish to online sessions", func() error { return deliver("online", load.P2P) }},
-		{"publish to offline sessions", func() error { return deliver("offline", load.Offline) }},
+		{"publish slowly to online sessions", func() error { return deliver("online-paced", load.P2P, syncedPace) }},
+		{"publish slowly to offline sessions", func() error { return deliver("offline-paced", load.Offline, syncedPace) }},
+		{"publish to online sessions", func() error { return deliver("online", load.P2P, 0) }},
+		{"publish to offline sessions", func() error { return deliver("offline", load.Offline, 0) }},
 		{"kill the leader, if any", func() error { return s.killLeader(ctx, c, all, got) }},
 	} {
 		s.progress.Print(step.name)

@@ -174,31 +174,3 @@ func (r *Report) method() string {
 	}
 	return text
 }
-
-// frontRows are the rows of the README. Those without a key show the CPU time of a delivery.
-var frontRows = []struct{ load, key, title string }{
-	{"p2p-q0", "", "CPU time per message at full speed, QoS 0"},
-	{"p2p-q1", "", "with acknowledgements (QoS 1)"},
-	{"secured", "", "plus TLS, passwords and ACLs"},
-	{"init", "", "plus Myelin's message history, as configured by `init`"},
-	{"slow", "", "CPU time per message at 500 messages/s"},
-	{"idle", "bytes", "memory per idle connection, bytes"},
-	{"store-q1", "lost", "acknowledged messages lost in a crash"},
-}
-
-// front is the table of the README, with two rivals.
-func (r *Report) front() string {
-	brokers := r.with(Product, Rival)
-	brokers = brokers[:min(len(brokers), 3)]
-	var rows [][]string
-	for _, row := range frontRows {
-		l := Load{Name: row.load}
-		rows = append(rows, across(brokers, func(b Broker) string {
-			if row.key == "" {
-				return r.cost(l, b)
-			}
-			return r.figure(l, b, row.key).format(number)
-		}, row.title))
-	}
-	return table(1, across(brokers, nameAndVersion, "on one core"), rows)
-}

@@ -112,6 +112,7 @@ func (x *trial) offline(plan load.Plan, back int, outage func(context.Context) e
 	x.got["rate"] = res.Rate()
 	x.got["cpu"] = float64(res.Usage.Message) / 1e3
 	x.got["lost"] = float64(res.Faults.Lost)
+	x.got["lost-share"] = 100 * x.got["lost"] / float64(max(res.Faults.Lost+res.Return.Received, 1))
 	if f := res.Faults; f.Duplicated+f.Reordered > 0 {
 		return fmt.Errorf("%d messages duplicated, %d out of order", f.Duplicated, f.Reordered)
 	}

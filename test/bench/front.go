@@ -1,0 +1,55 @@
+//go:build linux
+
+package bench
+
+// frontRow is a row of the README's table.
+type frontRow struct {
+	load   string
+	title  string
+	key    string // of the figure; without it, the row shows the CPU time of a delivery
+	format func(float64) string
+}
+
+var frontRows = []frontRow{
+	{load: "fleet-paced", title: "10,000 devices at 10,000 messages/s: CPU time per message"},
+	{load: "fleet", title: "10,000 devices at full speed"},
+	{load: "fleet-init-paced", title: "10,000 devices at 10,000 messages/s, with the generated configuration"},
+	{load: "fleet-init", title: "10,000 devices at full speed, with the generated configuration"},
+	{load: "p2p-q1", title: "batched: 100 publishers at full speed, with 20 messages in flight each"},
+	{"storm-rsa", "10,000 devices reconnect at once over TLS", "seconds", withUnit(" s")},
+	{"quiet", "memory at rest", "resident", withUnit(" MiB")},
+	{"idle", "memory per idle connection", "bytes", withUnit(" B")},
+	{"store-q1", "acknowledged messages lost in a crash", "lost-share", lostInCrash},
+}
+
+// front is the table of the README, with two rivals.
+func (r *Report) front() string {
+	brokers := r.with(Product, Rival)
+	brokers = brokers[:min(len(brokers), 3)]
+	var rows [][]string
+	for _, row := range frontRows {
+		l := Load{Name: row.load}
+		rows = append(rows, across(brokers, func(b Broker) string {
+			if row.key == "" {
+				return r.cost(l, b)
+			}
+			return r.figure(l, b, row.key).format(row.format)
+		}, row.title))
+	}
+	return table(1, across(brokers, nameAndVersion, "on one core"), rows)
+}
+
+func withUnit(unit string) func(float64) string {
+	return func(v float64) string { return number(v) + unit }
+}
+
+// lostInCrash formats the percentage of lost messages. The run is shorter than the interval at which the rivals save.
+func lostInCrash(percent float64) string {
+	switch percent {
+	case 0:
+		return "none"
+	case 100:
+		return "all since the last save"
+	}
+	return number(percent) + " %"
+}
