@@ -29,7 +29,7 @@ type Broker struct {
 	Lacks func(Load) bool
 	// Tunable says that the broker follows Setup.NoDelay. It runs each load both ways; the better result counts.
 	Tunable bool
-	// Distant says that its results are far from Myelin's, so it runs only in every third round.
+	// Distant says that its results are far from Myelin's, so it runs only in every third round, and no fleet.
 	Distant bool
 }
 
@@ -52,6 +52,9 @@ const myelin, mosquitto = "Myelin", "Mosquitto"
 
 // runs reports whether the broker takes part in a load.
 func (b Broker) runs(l Load) bool {
+	if l.Fleet && b.Distant {
+		return false
+	}
 	if l.Loops > 0 {
 		return b.Role == Product || b.Role == Earlier || b.Name == flashMQ || b.Name == mosquitto
 	}
@@ -205,8 +208,7 @@ func NATS(path string) Broker {
 				"mqtt {", fmt.Sprintf("listen: %q", s.Addr),
 			}
 			if s.TLS != nil {
-				// By default, a handshake may take only two seconds.
-				lines = append(lines, fmt.Sprintf("tls {cert_file: %q, key_file: %q, timeout: 10}", s.TLS.Cert, s.TLS.Key))
+				lines = append(lines, fmt.Sprintf("tls {cert_file: %q, key_file: %q}", s.TLS.Cert, s.TLS.Key))
 			}
 			return s.configured(path, append(lines, "}")...)
 		},

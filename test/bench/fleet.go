@@ -30,11 +30,13 @@ func fleetLoads() []Load {
 	return all
 }
 
-// trySettled is tryRules with more time. The first message of each topic costs Myelin more than the later ones, and
-// its garbage collector runs rarely with so many TLS connections.
+// trySettled is tryRules with more time. Myelin begins by parsing the values of each device, and catches up with the
+// load only after some seconds. With so many TLS connections, its garbage collector runs rarely.
 func trySettled(x *trial) error {
 	x.t.Measure *= 2
-	x.t.Warm = x.t.Measure * 3 / 4
+	if x.p.name == myelin {
+		x.t.Warm = 2 * x.t.Measure
+	}
 	return tryRules(x)
 }
 
