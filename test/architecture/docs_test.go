@@ -15,7 +15,7 @@ var (
 	fenced       = regexp.MustCompile("(?ms)^```.*?^```")
 	notInAnchor  = regexp.MustCompile(`[^\p{L}\p{N}_ -]`)
 	document     = regexp.MustCompile(`\bdocs/[\w/-]+\.md\b`)
-	headline     = regexp.MustCompile(`\| [\d.,]+(?:×| µs)? `)
+	headline     = regexp.MustCompile(`^ ([\d.,]+(?:×| µs)?)(?: s| MiB| B)? $`) // a cell of a table
 	sourceFile   = regexp.MustCompile("`([a-z][\\w/-]*\\.go)`")
 )
 
@@ -86,14 +86,19 @@ func TestHeadlineFigures(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	figures := headline.FindAllString(string(readme), -1)
-	if len(figures) == 0 {
-		t.Fatal("README.md has no figures")
-	}
-	for _, figure := range figures {
-		if !strings.Contains(string(benchmarks), figure+"|") {
-			t.Errorf("README.md has the figure %s, which the benchmarks do not have: run make bench", figure[2:])
+	figures := 0
+	for cell := range strings.SplitSeq(string(readme), "|") {
+		figure := headline.FindStringSubmatch(cell)
+		if figure == nil {
+			continue
 		}
+		figures++
+		if !strings.Contains(string(benchmarks), "| "+figure[1]+" |") {
+			t.Errorf("README.md has the figure %s, which the benchmarks do not have: run make bench", figure[1])
+		}
+	}
+	if figures == 0 {
+		t.Error("README.md has no figures")
 	}
 }
 

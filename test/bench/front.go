@@ -16,7 +16,7 @@ var frontRows = []frontRow{
 	{load: "fleet-init-paced", title: "10,000 devices at 10,000 messages/s, with the generated configuration"},
 	{load: "fleet-init", title: "10,000 devices at full speed, with the generated configuration"},
 	{load: "p2p-q1", title: "batched: 100 publishers at full speed, with 20 messages in flight each"},
-	{"storm-rsa", "10,000 devices reconnect at once over TLS", "seconds", withUnit(" s")},
+	{"storm-rsa", "10,000 devices reconnect at once over TLS, with an RSA key", "seconds", stormTime},
 	{"quiet", "memory at rest", "resident", withUnit(" MiB")},
 	{"idle", "memory per idle connection", "bytes", withUnit(" B")},
 	{"store-q1", "acknowledged messages lost in a crash", "lost-share", lostInCrash},
@@ -41,6 +41,14 @@ func (r *Report) front() string {
 
 func withUnit(unit string) func(float64) string {
 	return func(v float64) string { return number(v) + unit }
+}
+
+// stormTime formats the duration of a storm, which ends at its limit even if devices are missing.
+func stormTime(seconds float64) string {
+	if seconds >= stormLimit.Seconds() {
+		return "over " + number(seconds) + " s"
+	}
+	return number(seconds) + " s"
 }
 
 // lostInCrash formats the percentage of lost messages. The run is shorter than the interval at which the rivals save.

@@ -21,6 +21,9 @@ import (
 // stormDevices is the size of a storm, unless -storm gives another.
 const stormDevices = 10_000
 
+// stormLimit is the longest time that a storm may take.
+const stormLimit = 2 * time.Minute
+
 // storm describes devices that all connect at once, as after an outage.
 type storm struct {
 	spread time.Duration // in which they begin
@@ -30,7 +33,7 @@ type storm struct {
 
 // stormLoads lists the reconnect storms of n devices, one for each type of key.
 func stormLoads(n int) []Load {
-	s := storm{spread: time.Second, delay: 3 * time.Second, limit: 2 * time.Minute}
+	s := storm{spread: time.Second, delay: 3 * time.Second, limit: stormLimit}
 	one := func(name, key string, rsa bool) Load {
 		return Load{
 			Name: name, Title: number(float64(n)) + " devices, " + key, Plan: load.Plan{Clients: n}, Trial: s.try,

@@ -39,17 +39,20 @@ func TestStorm(t *testing.T) {
 func TestPublishStorm(t *testing.T) {
 	r := &Report{
 		Loads:   options{}.loads(),
-		Brokers: []Broker{{Name: myelin, Role: Product}},
-		Results: []Result{{Load: "storm-rsa", Broker: myelin, Figures: figures{"seconds": 17, "share": 100}}},
+		Brokers: []Broker{{Name: myelin, Role: Product}, {Name: "slow"}},
+		Results: []Result{
+			{Load: "storm-rsa", Broker: myelin, Figures: figures{"seconds": 17, "share": 100}},
+			{Load: "storm-rsa", Broker: "slow", Figures: figures{"seconds": 120, "share": 14}},
+		},
 	}
 	root := copyDocuments(t)
 	if err := r.Publish(root); err != nil {
 		t.Fatal(err)
 	}
 	before, section, _ := strings.Cut(readDocument(t, root, document), "<!-- storm:")
-	contains(t, section, "| 10,000 devices, RSA-2048 |", "|  | connected by then, % | 100 |")
+	contains(t, section, "| 10,000 devices, RSA-2048 |", "|  | connected by then, % | 100 | 14 |")
 	if strings.Contains(before, "connected by then") {
 		t.Error("the storms are also in an earlier table")
 	}
-	contains(t, readDocument(t, root, "README.md"), "over TLS | 17 s |\n")
+	contains(t, readDocument(t, root, "README.md"), "RSA key | 17 s | over 120 s |\n")
 }
