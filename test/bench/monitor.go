@@ -19,8 +19,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 )
 
-// tryMonitor measures `myelin monitor` on the generator's core. The plan's clients are the number of probes, and its rate
-// is the runs per second.
+// tryMonitor measures `myelin monitor` on the generator's core. The plan's clients are the number of probes, and its
+// rate is the runs per second.
 func tryMonitor(x *trial) error {
 	const rounds = 3 // that each probe runs, at least
 	n := x.load.Plan.Clients

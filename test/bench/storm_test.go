@@ -39,10 +39,10 @@ func TestStorm(t *testing.T) {
 func TestPublishStorm(t *testing.T) {
 	r := &Report{
 		Loads:   options{}.loads(),
-		Brokers: []Broker{{Name: myelin, Role: Product}, {Name: "slow"}},
+		Brokers: []Broker{{Name: myelin, Role: Product}, {Name: mosquitto}},
 		Results: []Result{
 			{Load: "storm-rsa", Broker: myelin, Figures: figures{"seconds": 17, "share": 100}},
-			{Load: "storm-rsa", Broker: "slow", Figures: figures{"seconds": 120, "share": 14}},
+			{Load: "storm-rsa", Broker: mosquitto, Figures: figures{"seconds": 120, "share": 14}},
 		},
 	}
 	root := copyDocuments(t)

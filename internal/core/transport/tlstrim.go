@@ -36,7 +36,10 @@ func (l *tlsConn) afterRead(t *Turn) {
 // reserveUntrimmed counts one more connection that keeps its buffers. It returns false if the loop has too many.
 func (l *loop) reserveUntrimmed() bool {
 	n := l.untrimmed.Load()
-	return n < maxUntrimmed && l.untrimmed.CompareAndSwap(n, n+1)
+	if n >= maxUntrimmed {
+		return false
+	}
+	return l.untrimmed.CompareAndSwap(n, n+1)
 }
 
 // trimDelayed does the trim that afterRead has delayed. The owner calls it, even if the connection has ended.
