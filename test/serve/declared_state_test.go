@@ -186,6 +186,36 @@ func TestALateWillHidesNoDeadDetector(t *testing.T) {
 	}
 }
 
+// The gateway has reported that Hall is dead before the late will arrives on the same topic.
+func TestALateWillRevivesNoDeadDetector(t *testing.T) {
+	s := startWithDevices(t, 1)
+	defer s.stop()
+	s.leave(s.declarer(0, "hub"))
+	will := &packet.Will{Message: packet.Message{Topic: "devices/hub/Hall/status", Payload: []byte("offline"), QoS: 1}}
+	old := s.dial(0, "hub", client.Options{ClientID: "old", Will: will})
+	hub := s.dial(0, "hub", client.Options{ClientID: "restarted"})
+	for _, name := range []string{"Hall", "Attic"} {
+		s.declare(hub, name, name, `"p": "binary_sensor", "dev_cla": "smoke"`)
+		s.send(hub, "devices/hub/"+name+"/status", "online", false)
+		s.send(hub, "devices/hub/"+name, "OFF", false)
+	}
+	hasState := func(device, want string) {
+		t.Helper()
+		answers(s, "device", values{"device": device}, want, func(d devices.DeviceDetail) string { return d.State })
+	}
+	s.send(hub, "devices/hub/Hall/status", "offline", false)
+	hasState("Hall", "offline")
+	time.Sleep(10 * time.Millisecond) // values have times in milliseconds
+	if err := old.DisconnectWith(s.ctx, &packet.Disconnect{Code: packet.DisconnectWithWillMessage}); err != nil {
+		t.Fatal(err)
+	}
+	time.Sleep(1500 * time.Millisecond) // a value follows the will only from the next second on
+	s.send(hub, "devices/hub/Attic", "OFF", false)
+	s.send(hub, "devices/hub/Attic/status", "offline", false)
+	hasState("Attic", "offline")
+	hasState("Hall", "offline")
+}
+
 func TestAClientThatReportsValuesIsOnline(t *testing.T) {
 	s := startWithDevices(t, 1)
 	defer s.stop()

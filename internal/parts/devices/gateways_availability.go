@@ -106,7 +106,7 @@ func (r *roster) lastValueBehind(gateway *entry, values declared.Values) (last i
 const lateWillLimit = 20 * time.Minute
 
 // overruleLateWills takes back an "offline" that arrived soon after a gateway had connected, if values of its devices
-// have followed. It must be on a shared topic, or be a will on a topic that the new connection has published to.
+// have followed. It must be on a shared topic, or be a will that has replaced an "online" of the new connection.
 func (j *declaredJoin) overruleLateWills(gateway *entry, devices []entry) {
 	if !gateway.Connected {
 		return
@@ -114,7 +114,7 @@ func (j *declaredJoin) overruleLateWills(gateway *entry, devices []entry) {
 	lastValue := j.lastValueBehind(gateway, j.values)
 	connected := timeOf(gateway.connectedAt())
 	mayBeWill := func(source *declared.Entity, v *current.Value) bool {
-		isGatewayWill := v.IsWill && v.Sender.Client == gateway.ID
+		isGatewayWill := v.IsWill && v.Sender.Client == gateway.ID && v.Changed.Equal(v.At)
 		return isOff(v) && (isGatewayWill || j.declarations.IsShared(source))
 	}
 	for i := range devices {
