@@ -64,6 +64,9 @@ func (b *Broker) describeClient(x *snapshot.Client, s *session, c *conn) bool {
 		return x.Connected || v.store != nil
 	}
 	x.Messages = c.messages.Load()
+	if v.will != nil {
+		x.Will = v.will.Msg
+	}
 	if who := c.client.Load(); who != nil {
 		x.User = who.Username
 		x.Address = who.Address
@@ -79,6 +82,9 @@ func (d clusterSessions) eachClient(f func(*snapshot.Client)) {
 		x = snapshot.Client{
 			ID: s.ClientID, User: s.LastConnection.Username, Address: s.LastConnection.Address, Connected: s.Node != "",
 			Since: d.b.wallSecond(uint32(s.Since / 1e9)).Unix(), Waiting: s.Queued + s.Inflight,
+		}
+		if s.Will != nil {
+			x.Will = s.Will.Msg
 		}
 		f(&x)
 		return true

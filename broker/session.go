@@ -59,9 +59,10 @@ type liveState struct {
 	hasResults   atomic.Bool              // results is not empty
 	storeReady   atomic.Bool              // the store has called Ready since storeHasMore was set
 
+	will *sessionWill // the owner may read it without the lock
+
 	// Only the owner uses these.
-	in        *sess.In // nil until it is needed
-	will      *sessionWill
+	in        *sess.In                     // nil until it is needed
 	suspended map[string]sess.Subscription // by filter; see suspend.go
 
 	maxPacket      uint32 // the client's Maximum Packet Size; 0: no limit
@@ -159,7 +160,9 @@ func (s *session) setWill(will *sessionWill) {
 	if old := s.liveState.will; old != nil && old.stored != nil {
 		old.stored.Drop()
 	}
+	s.mu.Lock()
 	s.liveState.will = will
+	s.mu.Unlock()
 }
 
 // lastWill returns the will, or nil. Only the owner may call it.

@@ -25,6 +25,7 @@ type sessionView struct {
 	version      packet.Version
 	sentMessages uint64
 	sentPayload  uint64
+	will         *sessionWill
 
 	// Only viewWithBacklog sets these fields.
 	queued int
@@ -78,6 +79,7 @@ func (s *session) viewLocked() sessionView {
 		v.version = s.ver
 		v.sentMessages = s.messages
 		v.sentPayload = s.payload
+		v.will = s.will
 	}
 	return v
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/parts/devices"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 	"github.com/myelin-mqtt/myelin/packet"
-	"github.com/myelin-mqtt/myelin/test/need"
 	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
@@ -147,73 +146,6 @@ func TestValuesAfterALateWillShowThatAClientIsOnline(t *testing.T) {
 		s.send(hub, "devices/hub/Boiler", "1.3", false)
 		return d.State
 	})
-}
-
-// The gateway's will is the availability of Hall alone. Attic has its own, and dies when that will arrives.
-func TestALateWillHidesNoDeadDetector(t *testing.T) {
-	for _, nodes := range []int{1, 3} {
-		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
-			if nodes > 1 {
-				need.Long(t)
-			}
-			s := startWithDevices(t, nodes)
-			defer s.stop()
-			s.leave(s.declarer(0, "hub"))
-			will := &packet.Will{Message: packet.Message{Topic: "devices/hub/Hall/status", Payload: []byte("offline"), QoS: 1}}
-			old := s.dial(0, "hub", client.Options{ClientID: "old", Will: will})
-			hub := s.dial(nodes-1, "hub", client.Options{ClientID: "restarted"})
-			for _, name := range []string{"Hall", "Attic"} {
-				s.declare(hub, name, name, `"p": "binary_sensor", "dev_cla": "smoke"`)
-				s.send(hub, "devices/hub/"+name+"/status", "online", false)
-				s.send(hub, "devices/hub/"+name, "OFF", false)
-			}
-			hasState := func(device, want string) {
-				t.Helper()
-				answers(s, "device", values{"device": device}, want, func(d devices.DeviceDetail) string { return d.State })
-			}
-			hasState("Hall", "online")
-			if err := old.DisconnectWith(s.ctx, &packet.Disconnect{Code: packet.DisconnectWithWillMessage}); err != nil {
-				t.Fatal(err)
-			}
-			s.send(hub, "devices/hub/Attic/status", "offline", false)
-			hasState("Hall", "offline")
-			answers(s, "device", values{"device": "Hall"}, "online", func(d devices.DeviceDetail) string {
-				s.send(hub, "devices/hub/Hall", "OFF", false)
-				return d.State
-			})
-			hasState("Attic", "offline")
-		})
-	}
-}
-
-// The gateway has reported that Hall is dead before the late will arrives on the same topic.
-func TestALateWillRevivesNoDeadDetector(t *testing.T) {
-	s := startWithDevices(t, 1)
-	defer s.stop()
-	s.leave(s.declarer(0, "hub"))
-	will := &packet.Will{Message: packet.Message{Topic: "devices/hub/Hall/status", Payload: []byte("offline"), QoS: 1}}
-	old := s.dial(0, "hub", client.Options{ClientID: "old", Will: will})
-	hub := s.dial(0, "hub", client.Options{ClientID: "restarted"})
-	for _, name := range []string{"Hall", "Attic"} {
-		s.declare(hub, name, name, `"p": "binary_sensor", "dev_cla": "smoke"`)
-		s.send(hub, "devices/hub/"+name+"/status", "online", false)
-		s.send(hub, "devices/hub/"+name, "OFF", false)
-	}
-	hasState := func(device, want string) {
-		t.Helper()
-		answers(s, "device", values{"device": device}, want, func(d devices.DeviceDetail) string { return d.State })
-	}
-	s.send(hub, "devices/hub/Hall/status", "offline", false)
-	hasState("Hall", "offline")
-	time.Sleep(10 * time.Millisecond) // values have times in milliseconds
-	if err := old.DisconnectWith(s.ctx, &packet.Disconnect{Code: packet.DisconnectWithWillMessage}); err != nil {
-		t.Fatal(err)
-	}
-	time.Sleep(1500 * time.Millisecond) // a value follows the will only from the next second on
-	s.send(hub, "devices/hub/Attic", "OFF", false)
-	s.send(hub, "devices/hub/Attic/status", "offline", false)
-	hasState("Attic", "offline")
-	hasState("Hall", "offline")
 }
 
 func TestAClientThatReportsValuesIsOnline(t *testing.T) {

@@ -17,6 +17,8 @@ type Client struct {
 	Waiting       int    // messages that are queued or in flight
 	Messages      uint64 // number of messages published on the connection; 0 in a cluster
 	Connected     bool
+
+	Will *packet.Publish // nil if it has none; must not be changed
 }
 
 // Visit describes one current or past connection of a client.

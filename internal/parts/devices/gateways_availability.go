@@ -106,7 +106,8 @@ func (r *roster) lastValueBehind(gateway *entry, values declared.Values) (last i
 const lateWillLimit = 20 * time.Minute
 
 // overruleLateWills takes back an "offline" that arrived soon after a gateway had connected, if values of its devices
-// have followed. It must be on a shared topic, or be a will that has replaced an "online" of the new connection.
+// have followed. It must be on a shared topic, or be a will that has replaced an "online" of the new connection on
+// the topic of that connection's own will.
 func (j *declaredJoin) overruleLateWills(gateway *entry, devices []entry) {
 	if !gateway.Connected {
 		return
@@ -114,7 +115,8 @@ func (j *declaredJoin) overruleLateWills(gateway *entry, devices []entry) {
 	lastValue := j.lastValueBehind(gateway, j.values)
 	connected := timeOf(gateway.connectedAt())
 	mayBeWill := func(source *declared.Entity, v *current.Value) bool {
-		isGatewayWill := v.IsWill && v.Sender.Client == gateway.ID && v.Changed.Equal(v.At)
+		isWillTopic := gateway.Will != nil && string(gateway.Will.Topic()) == v.Topic
+		isGatewayWill := isWillTopic && v.IsWill && v.Sender.Client == gateway.ID && v.Changed.Equal(v.At)
 		return isOff(v) && (isGatewayWill || j.declarations.IsShared(source))
 	}
 	for i := range devices {

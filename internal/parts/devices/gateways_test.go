@@ -11,6 +11,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/access/identity"
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/internal/observe/current"
+	"github.com/myelin-mqtt/myelin/internal/parts/devices/feed"
 	"github.com/myelin-mqtt/myelin/internal/parts/devices/zigbee"
 	monitorpart "github.com/myelin-mqtt/myelin/internal/parts/monitor"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -161,6 +163,40 @@ func TestAskingAgainKeepsTheIntervalAndTheLogin(t *testing.T) {
 	})
 }
 
+func (h *ruledHome) logIn(user, clientID string) net.Conn {
+	c, err := h.listener.Dial(h.t.Context(), "", "")
+	h.check(err)
+	go func() { _, _ = io.Copy(io.Discard, c) }()
+	hello := &packet.Connect{Version: packet.V311, ClientID: clientID, Username: user, HasUsername: true, CleanStart: true}
+	h.write(c, hello.Append(nil, packet.V311))
+	return c
+}
+
+// After a start, the declarations are read for the first list. They show which client of a user is the gateway.
+func TestTheFirstListHasADeadGatewayThatSharesItsUser(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		h := startRuledHome(t)
+		h.stop()
+		h.users = tableOf(t, "hub")
+		h.start()
+		h.roster() // starts collecting values
+		gateway := h.logIn("hub", "first-id")
+		h.clients["panel"] = h.logIn("hub", "panel")
+		h.declareDetector(gateway, "zwave")
+		h.pass(2)
+		h.mustStore(watchIn{All: "detectors"})
+		gateway.Close()
+		gateway = h.logIn("hub", "second-id")
+		h.declareDetector(gateway, "zwave")
+		h.pass(2)
+		gateway.Close()
+		h.pass(1)
+		h.api.values = feed.New(feed.Options{Broker: h.server.Broker(), MayPublish: func(current.Sender, string) bool { return true }})
+		h.expectState("client:second-id", judge.Offline)
+	})
+}
+
 func TestAGatewayThatIsRetired(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -175,16 +211,8 @@ func TestAGatewayThatIsRetired(t *testing.T) {
 			_, err := h.users.Apply([]store.Record{{Key: identity.UserKey(name), Value: value, Version: version}})
 			h.check(err)
 		}
-		logIn := func(name string) net.Conn {
-			c, err := h.listener.Dial(t.Context(), "", "")
-			h.check(err)
-			go func() { _, _ = io.Copy(io.Discard, c) }()
-			hello := &packet.Connect{Version: packet.V311, ClientID: name, Username: name, HasUsername: true}
-			h.write(c, hello.Append(nil, packet.V311))
-			return c
-		}
-		c := logIn("hub")
-		plug := logIn("plug")
+		c := h.logIn("hub", "hub")
+		plug := h.logIn("plug", "plug")
 		h.declareDetector(c, "zwave")
 		h.pass(2)
 		h.mustStore(watchIn{All: "detectors"}, watchIn{User: "plug", Silent: "5m"})
