@@ -112,3 +112,43 @@ func TestTheWillOfADetectorIsNoLateWill(t *testing.T) {
 		s.detectorIs("Hall", "offline")
 	})
 }
+
+// shareAvailability declares the detectors Shed and Barn. They share the availability topic of Hall.
+func (s *willSite) shareAvailability() {
+	s.t.Helper()
+	for _, name := range []string{"Shed", "Barn"} {
+		s.declare(s.gateway, name, name, `"p": "binary_sensor", "dev_cla": "smoke", "avty_t": "`+hallStatus+`"`)
+		s.send(s.gateway, "devices/hub/"+name, "OFF", false)
+	}
+	s.send(s.gateway, hallStatus, "online", false)
+	s.detectorIs("Barn", "online")
+}
+
+func TestValuesOverruleALateWillOnASharedTopic(t *testing.T) {
+	runWithWill(t, hallStatus, func(s *willSite) {
+		s.shareAvailability()
+		s.publishWill()
+		s.sendLaterValue()
+		s.detectorIs("Barn", "online")
+	})
+}
+
+// The earlier connection belongs to a second radio.
+func TestTheWillOfAnotherConnectionOnASharedTopicIsNoLateWill(t *testing.T) {
+	runWithWill(t, "devices/hub/status", func(s *willSite) {
+		s.shareAvailability()
+		s.publishWill()
+		s.sendLaterValue()
+		s.detectorIs("Barn", "offline")
+	})
+}
+
+// The gateway's radio fails soon after the start, and another value follows.
+func TestTheReportOfAGatewayIsNoLateWill(t *testing.T) {
+	runWithWill(t, hallStatus, func(s *willSite) {
+		s.shareAvailability()
+		s.send(s.gateway, hallStatus, "offline", false)
+		s.sendLaterValue()
+		s.detectorIs("Barn", "offline")
+	})
+}

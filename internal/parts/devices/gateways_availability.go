@@ -105,22 +105,21 @@ func (r *roster) lastValueBehind(gateway *entry, values declared.Values) (last i
 // must expire first.
 const lateWillLimit = 20 * time.Minute
 
-// overruleLateWills takes back an "offline" that arrived soon after a gateway had connected, if values of its devices
-// have followed. It must be on a shared topic, or be a will that has replaced an "online" of the new connection on
-// the topic of that connection's own will.
+// overruleLateWills takes back the will of a gateway's old connection, if values of its devices have followed. Such a
+// will arrives soon after the new connection has begun, has the topic of that connection's will, and replaces its
+// "online". Any other "offline" counts.
 func (j *declaredJoin) overruleLateWills(gateway *entry, devices []entry) {
-	if !gateway.Connected {
+	if !gateway.Connected || gateway.Will == nil {
 		return
 	}
 	lastValue := j.lastValueBehind(gateway, j.values)
 	connected := timeOf(gateway.connectedAt())
-	mayBeWill := func(source *declared.Entity, v *current.Value) bool {
-		isWillTopic := gateway.Will != nil && string(gateway.Will.Topic()) == v.Topic
-		isGatewayWill := isWillTopic && v.IsWill && v.Sender.Client == gateway.ID && v.Changed.Equal(v.At)
-		return isOff(v) && (isGatewayWill || j.declarations.IsShared(source))
+	isGatewayWill := func(_ *declared.Entity, v *current.Value) bool {
+		replacesOnline := isOff(v) && v.Sender.Client == gateway.ID && v.Changed.Equal(v.At)
+		return v.IsWill && v.Topic == string(gateway.Will.Topic()) && replacesOnline
 	}
 	for i := range devices {
-		for _, v := range devices[i].availability(j.values, mayBeWill) {
+		for _, v := range devices[i].availability(j.values, isGatewayWill) {
 			isSoonAfter := !v.At.Before(connected) && v.At.Sub(connected) < lateWillLimit
 			if isSoonAfter && lastValue > v.At.Unix() {
 				v.Text = declared.On // j.values holds copies
