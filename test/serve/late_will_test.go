@@ -71,7 +71,7 @@ func (s *willSite) publishWill() {
 	wait.Receive(s.t, "the will", arrived)
 }
 
-// sendLaterValue sends a value of Attic that follows the will. Attic then dies, which shows when the list has the value.
+// sendLaterValue sends a value of Attic in the next second. Attic then dies, which shows that the list has the value.
 func (s *willSite) sendLaterValue() {
 	s.t.Helper()
 	s.awaitNextSecond()
