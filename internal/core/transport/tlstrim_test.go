@@ -40,14 +40,14 @@ func newTrimmedServer(t *testing.T, driver string) *trimmedServer {
 	s, ln := serve(t, h, "tls", Options{Driver: driver, Loops: 1})
 	x.loop = s.loops[0]
 	x.client = dial(t, ln)
-	x.exchange()
+	x.exchange(100) // a larger message has several records, whose reads can make the connection busy
 	x.conn = wait.Receive(t, "the connection", opened)
 	return x
 }
 
-func (x *trimmedServer) exchange() {
-	send(x.t, x.client, frame(1, 5000))
-	expect(x.t, x.client, frame(1, 5000))
+func (x *trimmedServer) exchange(size int) {
+	send(x.t, x.client, frame(1, size))
+	expect(x.t, x.client, frame(1, size))
 }
 
 // keepsBuffers asks the owner whether the connection has input buffers.
@@ -59,7 +59,7 @@ func (x *trimmedServer) keepsBuffers() bool {
 func (x *trimmedServer) makeBusy() {
 	wait.Until(x.t, "a busy connection keeps its buffers", func() bool {
 		for range busyReads {
-			x.exchange()
+			x.exchange(5000)
 		}
 		return x.keepsBuffers()
 	})
@@ -95,7 +95,7 @@ func TestLoopLimitsTheKeptBuffers(t *testing.T) {
 		x := newTrimmedServer(t, driver)
 		x.loop.untrimmed.Store(maxUntrimmed)
 		for range 10 * busyReads {
-			x.exchange()
+			x.exchange(5000)
 			if x.keepsBuffers() {
 				t.Fatal("a connection keeps its buffers although the loop has no room")
 			}
