@@ -241,8 +241,9 @@ func TestTLSMemory(t *testing.T) {
 		t.Skip("counts bytes")
 	}
 	conns := max(50, need.Sample(200))
-	_, ln := serve(t, &echo{}, "tls", Options{Driver: bestDriver})
+	s, ln := serve(t, &echo{}, "tls", Options{Driver: bestDriver})
 	heap := func() uint64 {
+		awaitTrims(t, s) // a large message can make a connection busy
 		var m runtime.MemStats
 		for range 3 {
 			runtime.GC()

@@ -16,6 +16,14 @@ func TestTrim(t *testing.T) {
 	}
 }
 
+// awaitTrims waits until no connection of the server counts as one that keeps its buffers.
+func awaitTrims(t *testing.T, s *Server) {
+	t.Helper()
+	for _, l := range s.loops {
+		wait.Until(t, "the loop has room for all connections again", func() bool { return l.untrimmed.Load() == 0 })
+	}
+}
+
 // trimmedServer is a TLS server with one loop and one client.
 type trimmedServer struct {
 	t      *testing.T
@@ -65,8 +73,6 @@ func (x *trimmedServer) makeBusy() {
 	})
 }
 
-func (x *trimmedServer) hasRoomForAll() bool { return x.loop.untrimmed.Load() == 0 }
-
 func TestOnlyBusyConnectionsKeepTheirBuffers(t *testing.T) {
 	eachDriver(t, func(t *testing.T, driver string) {
 		t.Parallel()
@@ -76,7 +82,7 @@ func TestOnlyBusyConnectionsKeepTheirBuffers(t *testing.T) {
 		}
 		x.makeBusy()
 		wait.Until(t, "an idle connection frees its buffers", func() bool { return !x.keepsBuffers() })
-		wait.Until(t, "the loop has room again", x.hasRoomForAll)
+		awaitTrims(t, x.loop.s)
 	})
 }
 
@@ -86,7 +92,7 @@ func TestEndedConnectionLeavesRoomForBuffers(t *testing.T) {
 		x := newTrimmedServer(t, driver)
 		x.makeBusy()
 		_ = x.client.Close()
-		wait.Until(t, "the loop has room again", x.hasRoomForAll)
+		awaitTrims(t, x.loop.s)
 	})
 }
 
