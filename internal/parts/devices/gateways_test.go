@@ -11,8 +11,6 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/access/identity"
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
-	"github.com/myelin-mqtt/myelin/internal/observe/current"
-	"github.com/myelin-mqtt/myelin/internal/parts/devices/feed"
 	"github.com/myelin-mqtt/myelin/internal/parts/devices/zigbee"
 	monitorpart "github.com/myelin-mqtt/myelin/internal/parts/monitor"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -192,7 +190,7 @@ func TestTheFirstListHasADeadGatewayThatSharesItsUser(t *testing.T) {
 		h.pass(2)
 		gateway.Close()
 		h.pass(1)
-		h.api.values = feed.New(feed.Options{Broker: h.server.Broker(), MayPublish: func(current.Sender, string) bool { return true }})
+		h.replaceFeed()
 		h.expectState("client:second-id", judge.Offline)
 	})
 }

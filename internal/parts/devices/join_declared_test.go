@@ -65,6 +65,12 @@ func TestExpiredValuesOutweighAvailability(t *testing.T) {
 	})
 }
 
+// replaceFeed gives the API a new feed, which has read nothing yet and accepts every sender.
+func (h *ruledHome) replaceFeed() {
+	synctest.Wait() // the monitor's probes read the field
+	h.api.values = feed.New(feed.Options{Broker: h.server.Broker(), MayPublish: func(current.Sender, string) bool { return true }})
+}
+
 // rosterWith builds a roster of clients and declared devices from a changed snapshot of the declarations.
 func (h *ruledHome) rosterWith(change func(*feed.Discovery)) *roster {
 	r := &roster{at: time.Now(), others: map[string]int32{}}
@@ -79,7 +85,7 @@ func TestADeviceWhoseValuesWereLostStaysListed(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := startRuledHome(t)
-		h.api.values = feed.New(feed.Options{Broker: h.server.Broker(), MayPublish: func(current.Sender, string) bool { return true }})
+		h.replaceFeed()
 		c := h.connect("radio", "radio/status")
 		h.clients["radio"] = c
 		for _, device := range []string{"fridge", "hall"} {
