@@ -243,7 +243,7 @@ func TestTLSMemory(t *testing.T) {
 	conns := max(50, need.Sample(200))
 	s, ln := serve(t, &echo{}, "tls", Options{Driver: bestDriver})
 	heap := func() uint64 {
-		awaitTrims(t, s) // a large message can make a connection busy
+		awaitTrims(t, s) // after a large message, a connection may keep its buffers for trimDelay
 		var m runtime.MemStats
 		for range 3 {
 			runtime.GC()

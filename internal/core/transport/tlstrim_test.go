@@ -16,7 +16,7 @@ func TestTrim(t *testing.T) {
 	}
 }
 
-// awaitTrims waits until no connection of the server counts as one that keeps its buffers.
+// awaitTrims waits until each loop reports that none of its connections keeps its input buffers.
 func awaitTrims(t *testing.T, s *Server) {
 	t.Helper()
 	for _, l := range s.loops {

@@ -67,7 +67,7 @@ func TestExpiredValuesOutweighAvailability(t *testing.T) {
 
 // replaceFeed gives the API a new feed, which has read nothing yet and accepts every sender.
 func (h *ruledHome) replaceFeed() {
-	synctest.Wait() // the monitor's probes read the field
+	synctest.Wait() // a probe that is due now may still be reading h.api.values
 	h.api.values = feed.New(feed.Options{Broker: h.server.Broker(), MayPublish: func(current.Sender, string) bool { return true }})
 }
 
