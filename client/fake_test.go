@@ -342,6 +342,56 @@ func TestExactlyOnceOut(t *testing.T) {
 	})
 }
 
+// TestIdentifierInUse checks that a PUBREC with "Packet identifier in use" accepts a message that was resent in the
+// same session, and refuses any other.
+func TestIdentifierInUse(t *testing.T) {
+	for name, x := range map[string]struct {
+		reconnects, hasSession, repeatsPubrec bool
+	}{
+		"first send":            {},
+		"new session":           {reconnects: true},
+		"resend":                {reconnects: true, hasSession: true},
+		"resend, PUBREC resent": {reconnects: true, hasSession: true, repeatsPubrec: true}, // mochi-mqtt
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f, c, p := connectToFake(t, client.Options{ClientID: "c", SessionExpiry: time.Hour}, packet.Connack{})
+				defer c.Close()
+				done := make(chan error, 1)
+				err := c.PublishAsync(t.Context(), &client.Message{Topic: "x", QoS: 2}, func(_ client.Receipt, err error) { done <- err })
+				if err != nil {
+					t.Fatal(err)
+				}
+				m := expect[*packet.Publish](p)
+				if x.reconnects {
+					p.c.Close()
+					p, _ = f.accept(packet.Connack{SessionPresent: x.hasSession})
+					m = expect[*packet.Publish](p)
+				}
+				if x.repeatsPubrec {
+					p.send(&packet.Ack{Kind: packet.PUBREC, ID: m.ID})
+					expect[*packet.Ack](p)
+				}
+				p.send(&packet.Ack{Kind: packet.PUBREC, ID: m.ID, Code: packet.PacketIdentifierInUse})
+				if !x.hasSession {
+					err := <-done
+					if e, ok := errors.AsType[*client.ReasonError](err); !ok || e.Code != packet.PacketIdentifierInUse {
+						t.Errorf("got %v, want %v", err, packet.PacketIdentifierInUse)
+					}
+					return
+				}
+				if a := expect[*packet.Ack](p); a.Kind != packet.PUBREL || a.ID != m.ID || a.Code != packet.Success {
+					t.Errorf("got %s, want a successful PUBREL %d", a, m.ID)
+				}
+				p.send(&packet.Ack{Kind: packet.PUBCOMP, ID: m.ID})
+				if err := <-done; err != nil {
+					t.Errorf("got %v, want no error", err)
+				}
+			})
+		})
+	}
+}
+
 // TestIdentifiers: SUBSCRIBE never has the packet identifier of a message that is in flight, nor a message that of a
 // SUBSCRIBE. [MQTT-2.2.1-3]
 func TestIdentifiers(t *testing.T) {

@@ -423,6 +423,9 @@ func (c *Client) acknowledged(seq uint64, r Receipt, t packet.Type) {
 }
 
 func (c *Client) onPubrec(conn *connection, r Receipt) {
+	if quirk.AwaitsRelease(packet.PUBREC, r.Code) && c.snd.IsResend(r.PacketID) {
+		r.Code = packet.Success // the server has the message from an earlier connection
+	}
 	x, what := c.snd.Record(r.PacketID, r.Code.Failed())
 	code := packet.Success
 	switch what {

@@ -323,6 +323,12 @@ func (s *Sender) Resume(receiveMax uint16, release func(id uint16)) {
 	s.skipSent()
 }
 
+// IsResend reports whether the message with the identifier id was already sent on an earlier connection.
+func (s *Sender) IsResend(id uint16) bool {
+	p, _ := s.find(id)
+	return p != nil && p.Flags&Resend != 0
+}
+
 // Restore adds a stored message with its identifier to the window, as Sent, or as Released without its message. Call
 // it in the order of sending, before the Sender is used. It returns false if the identifier is 0 or in use.
 func (s *Sender) Restore(id uint16, x Slot) (ok bool) {

@@ -1,5 +1,6 @@
-// Package quirk decodes the acknowledgements with which widely used brokers violate the standard. The client, bridges
-// and probes tolerate them. The broker and the commands that check conformance use package packet alone.
+// Package quirk decodes and interprets the acknowledgements with which widely used brokers violate the standard. The
+// client, bridges and probes tolerate them. The broker and the commands that check conformance use package packet
+// alone.
 package quirk
 
 import (
@@ -41,6 +42,15 @@ func Ack(b []byte, hdr int, v packet.Version) *packet.Ack {
 	}
 	a.Code = code
 	return a
+}
+
+// AwaitsRelease reports whether an acknowledgement of type t means that the broker already has a QoS 2 message with
+// that packet identifier, and waits for its PUBREL.
+//
+// FlashMQ 1.26 and mochi-mqtt answer a resent message in this way. By the standard, the code is a refusal that ends the
+// handshake [MQTT-4.4.0-2] and frees the identifier [MQTT-4.3.3-9], but these brokers keep the identifier.
+func AwaitsRelease(t packet.Type, code packet.Reason) bool {
+	return t == packet.PUBREC && code == packet.PacketIdentifierInUse
 }
 
 // meaning returns what a broker means by a reason code that the standard does not allow in a packet of type t.

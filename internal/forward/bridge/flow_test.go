@@ -63,6 +63,62 @@ func TestMochiPubackIsASuccess(t *testing.T) {
 	}
 }
 
+// FlashMQ and mochi-mqtt answer a resent QoS 2 message with "Packet identifier in use", and wait for the PUBREL.
+func TestIdentifierInUseAcceptsAResend(t *testing.T) {
+	out, in := newFlows(t, packet.Connack{})
+	check(t, feed("\x3c\x06\x00\x01t\x00\x07\x00", out, in)) // PUBLISH with QoS 2 and DUP
+	expectUnsent(t, out.to, "\x3c\x06\x00\x01t\x00\x07\x00")
+	check(t, feed("\x50\x03\x00\x07\x91", in, out)) // PUBREC with Packet identifier in use
+	expectUnsent(t, out.from, "\x50\x02\x00\x07")
+	expectUnsent(t, out.to, "")
+	check(t, feed("\x62\x02\x00\x07", out, in)) // PUBREL
+	expectUnsent(t, out.to, "\x62\x02\x00\x07")
+	check(t, feed("\x70\x02\x00\x07", in, out)) // PUBCOMP
+	expectUnsent(t, out.from, "\x70\x02\x00\x07")
+	if got := out.link.status.Flows[Out]; got != (FlowStatus{Forwarded: 1}) {
+		t.Errorf("got %+v, want only one forwarded message", got)
+	}
+}
+
+// Unless it is in the PUBREC for a QoS 2 resend, "Packet identifier in use" is about an older message.
+func TestIdentifierInUseRefusesOtherMessages(t *testing.T) {
+	const (
+		puback = "\x40\x03\x00\x07\x91"
+		pubrec = "\x50\x03\x00\x07\x91"
+		pubrel = "\x62\x02\x00\x07"
+	)
+	for name, x := range map[string]struct{ header, answer, release string }{
+		"first send with QoS 2":     {"\x34", pubrec, pubrel},
+		"PUBREC for a QoS 1 resend": {"\x3a", pubrec, pubrel}, // mochi-mqtt
+		"PUBACK for a QoS 1 resend": {"\x3a", puback, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			out, in := newFlows(t, packet.Connack{})
+			publish := x.header + "\x06\x00\x01t\x00\x07\x00"
+			check(t, feed(publish, out, in))
+			expectUnsent(t, out.to, publish)
+			check(t, feed(x.answer, in, out))
+			expectUnsent(t, out.to, x.release)
+			expectUnsent(t, out.from, "")
+			check(t, out.retry())
+			out.advance()
+			expectUnsent(t, out.to, publish)
+			if got := out.link.status.Flows[Out]; got.Forwarded != 0 || got.Retries != 1 {
+				t.Errorf("got %+v, want one retry and no forwarded message", got)
+			}
+		})
+	}
+}
+
+// expectUnsent checks the bytes that wait to be written to p, and removes them.
+func expectUnsent(t *testing.T, p *peer, want string) {
+	t.Helper()
+	if string(p.unsent) != want {
+		t.Fatalf("got the bytes [% x], want [% x]", p.unsent, want)
+	}
+	p.unsent = nil
+}
+
 func TestATopicInLatin1GetsAHint(t *testing.T) {
 	out, in := newFlows(t, packet.Connack{})
 	ended := lost{feed("\x32\x08\x00\x03t\xfcr\x00\x07\x00", in, out), out.to}

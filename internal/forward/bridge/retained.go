@@ -99,8 +99,7 @@ func (p *peer) removeRetained(name string) {
 // isOutdatedCopy reports whether m is a copy of the far end's retained message that a later message has replaced.
 // remote is the topic of m at the far end.
 func (f *flow) isOutdatedCopy(t *transfer, m *forward.Message, remote string) bool {
-	mayAwaitRelease := t.Dup() && t.QoS() == packet.ExactlyOnce
-	if len(m.User) == 0 || mayAwaitRelease || !hasMark(&m.Message, remote, f.to) {
+	if len(m.User) == 0 || t.isQoS2Resend() || !hasMark(&m.Message, remote, f.to) {
 		return false
 	}
 	return f.link.yielded[m.Topic] || !f.link.retainsPayload(m.Topic, m.Payload)
