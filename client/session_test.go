@@ -106,6 +106,28 @@ func TestStore(t *testing.T) {
 	})
 }
 
+// TestStoreIdentifierInUse checks that a restored message counts as resent, so that a PUBREC with "Packet identifier in
+// use" gets a PUBREL.
+func TestStoreIdentifierInUse(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := client.Options{ClientID: "c", SessionExpiry: time.Hour, Store: &memory{}}
+		_, c, p := connectToFake(t, o, packet.Connack{})
+		if err := c.PublishAsync(t.Context(), &client.Message{Topic: "x", QoS: 2}, nil); err != nil {
+			t.Fatal(err)
+		}
+		expect[*packet.Publish](p)
+		c.Close() // it dies
+
+		_, c, p = connectToFake(t, o, packet.Connack{SessionPresent: true})
+		defer c.Close()
+		m := expect[*packet.Publish](p)
+		p.send(&packet.Ack{Kind: packet.PUBREC, ID: m.ID, Code: packet.PacketIdentifierInUse})
+		if a := expect[*packet.Ack](p); a.Kind != packet.PUBREL || a.ID != m.ID {
+			t.Errorf("got %s, want PUBREL %d", a, m.ID)
+		}
+	})
+}
+
 // TestStoreFails checks that the client sends nothing that it could not store, and ends.
 func TestStoreFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

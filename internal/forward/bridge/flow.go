@@ -298,23 +298,15 @@ func (f *flow) onAnswer(a *packet.Ack) {
 			f.postpone(t, fault.WithHint(err, "look for a full disk, a full queue or a quota in the log of "+f.to.name))
 		default:
 			if quirk.AwaitsRelease(a.Kind, a.Code) {
-				// An older message has the identifier, for example after a restore from a backup. Release it, or t would
-				// count as accepted after the next reconnect. The sender ignores the PUBCOMP, as it has had no PUBREC.
+				// An older message has the identifier, for example after a restore from a backup. Release it, or t
+				// would count as accepted after the next reconnect. The PUBCOMP goes on to the sender, which ignores it
+				// because it still waits for a PUBREC.
 				f.to.ack(packet.PUBREL, a.ID)
 			}
 			f.postpone(t, err)
 		}
 	}
 }
-
-// isAcceptedBy reports whether the PUBACK or PUBREC a means that the receiver has the message, perhaps from an earlier
-// connection.
-func (t *transfer) isAcceptedBy(a *packet.Ack) bool {
-	return !a.Code.Failed() || (t.isQoS2Resend() && quirk.AwaitsRelease(a.Kind, a.Code))
-}
-
-// isQoS2Resend reports whether t is a resent QoS 2 message [MQTT-3.3.1-1], for which the receiver may await a PUBREL.
-func (t *transfer) isQoS2Resend() bool { return t.Dup() && t.QoS() == packet.ExactlyOnce }
 
 // postpone makes a message and all that follow it wait for a while.
 func (f *flow) postpone(t *transfer, why error) {
