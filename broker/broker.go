@@ -83,7 +83,7 @@ type Broker struct {
 	stats       stats
 	takeovers   reconnect.Takeovers
 	recorders   recent.Recorders[*session]
-	fullWindows sync.Map // from *session to the *atomic.Int64 nanosecond at which it got markFullWindow
+	fullWindows sync.Map // from *session to *fullWindow
 	backlogs    backlogTrends
 	firstSent   sync.Map // from *session with markAwaitsAck to the uint32 second at which it got that mark
 

@@ -3,7 +3,6 @@ package broker
 import (
 	"cmp"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
@@ -76,12 +75,12 @@ func (w *worker) noteFullWindow(s *session) {
 	if s.marks.Load()&markFullWindow != 0 || s.out.Send.Room() > 0 || s.io == nil || !s.hasWaiting() {
 		return
 	}
-	since, known := w.b.fullWindows.Load(s)
+	window, known := w.b.fullWindows.Load(s)
 	if !known {
-		since = new(atomic.Int64)
-		w.b.fullWindows.Store(s, since)
+		window = new(fullWindow)
+		w.b.fullWindows.Store(s, window)
 	}
-	since.(*atomic.Int64).Store(w.nowNano)
+	window.(*fullWindow).since.Store(w.nowNano)
 	s.marks.Or(markFullWindow)
 }
 
@@ -123,8 +122,8 @@ func (b *Broker) stallNotes() (all []judge.Finding) {
 			all = append(all, f)
 		}
 	}
-	for s, since := range b.fullWindows.Range {
-		add(s.(*session), markFullWindow, uint32(since.(*atomic.Int64).Load()/1e9), judge.StallAfter)
+	for s, window := range b.fullWindows.Range {
+		add(s.(*session), markFullWindow, uint32(window.(*fullWindow).since.Load()/1e9), judge.StallAfter)
 	}
 	for s, since := range b.firstSent.Range {
 		add(s.(*session), markAwaitsAck, since.(uint32), judge.FirstAckWithin)

@@ -56,6 +56,9 @@ func (f *Finding) stallWords() cause.Words {
 	}
 }
 
+// WindowAdvice says when a higher limits.default_inflight helps. It does not help a client whose handler is slow.
+const WindowAdvice = "raise it if the network has high latency, or if the client acknowledges in batches"
+
 // WindowHint returns the end of a hint about a full window. The argument is the window that limits.default_inflight has
 // set. If it is 0, the setting does not limit the client, and the result is empty.
 func WindowHint(defaultWindow int) string {
@@ -63,7 +66,7 @@ func WindowHint(defaultWindow int) string {
 		return ""
 	}
 	return "; limits.default_inflight allows " + phrase.Plural(defaultWindow, "unacknowledged message", "unacknowledged messages") +
-		": raise it if the network has high latency, or if the client acknowledges in batches"
+		": " + WindowAdvice
 }
 
 // usualDrop explains the drop reasons whose names do not.

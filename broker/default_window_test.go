@@ -1,0 +1,98 @@
+package broker
+
+import (
+	"testing"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+func TestOnlyABatchAfterAPauseLiftsTheDefaultWindow(t *testing.T) {
+	const (
+		small = 3
+		large = 9
+	)
+	for _, c := range []struct {
+		name  string
+		pause time.Duration // before the first acknowledgement
+		gap   time.Duration // between the acknowledgements
+		want  int
+	}{
+		{"batch after a short pause", 1900 * time.Millisecond, 0, small},
+		{"batch after a pause", 2100 * time.Millisecond, 0, large},
+		{"batch on a slow link", 2100 * time.Millisecond, 450 * time.Millisecond, large},
+		{"one at a time after a pause", 2100 * time.Millisecond, 550 * time.Millisecond, small},
+		{"a pause for each message", 2100 * time.Millisecond, 2100 * time.Millisecond, small},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			eachSite(t, []int{0, 1, 3}, func(t *testing.T, x *site) {
+				x.o.DefaultInflight = small
+				x.o.MaxInflight = large
+				x.start()
+				p := x.reader("consumer", "jobs", 3600)
+				x.burst("jobs", 0, 30)
+				delay := c.pause
+				for _, id := range p.receiveIDs(small) {
+					time.Sleep(delay)
+					p.send(&packet.Ack{Kind: packet.PUBACK, ID: id})
+					delay = c.gap
+				}
+				p.receiveIDs(c.want)
+				p.quiet()
+			})
+		})
+	}
+}
+
+func TestSteadyPubrecsAreNoPause(t *testing.T) {
+	eachSite(t, []int{0}, func(t *testing.T, x *site) {
+		p, ids := fillWindowWithQoS2(t, x)
+		for _, id := range ids {
+			time.Sleep(time.Second)
+			p.send(&packet.Ack{Kind: packet.PUBREC, ID: id})
+			expect[*packet.Ack](p)
+		}
+		p.send(&packet.Ack{Kind: packet.PUBCOMP, ID: ids[0]})
+		expect[*packet.Publish](p)
+		p.quiet()
+	})
+}
+
+// Paho for Python runs its handler for each PUBREL, and then writes all PUBCOMPs together.
+func TestABatchOfPubcompsKeepsTheDefaultWindow(t *testing.T) {
+	eachSite(t, []int{0}, func(t *testing.T, x *site) {
+		p, ids := fillWindowWithQoS2(t, x)
+		for _, id := range ids {
+			p.send(&packet.Ack{Kind: packet.PUBREC, ID: id})
+			expect[*packet.Ack](p)
+		}
+		time.Sleep(3 * time.Second)
+		for _, id := range ids {
+			p.send(&packet.Ack{Kind: packet.PUBCOMP, ID: id})
+		}
+		p.receiveIDs(len(ids))
+		p.quiet()
+	})
+}
+
+// fillWindowWithQoS2 returns a subscriber with a full default window, and the packet identifiers in that window.
+func fillWindowWithQoS2(t *testing.T, x *site) (*peer, []uint16) {
+	x.o.DefaultInflight = 3
+	x.start()
+	p := x.reader("slow", "", 0)
+	p.subscribe("jobs", 2)
+	for range 10 {
+		if err := x.nodes[0].Publish(t.Context(), Message{Topic: "jobs", QoS: 2}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return p, p.receiveIDs(3)
+}
+
+// receiveIDs receives n messages, and returns their packet identifiers.
+func (p *peer) receiveIDs(n int) (ids []uint16) {
+	for range n {
+		ids = append(ids, expect[*packet.Publish](p).ID)
+	}
+	return ids
+}
