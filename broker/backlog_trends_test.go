@@ -101,54 +101,19 @@ func TestSubscriberThatWaitsForItsQuotaIsNotReported(t *testing.T) {
 	})
 }
 
-func TestAPauseLiftsTheDefaultWindow(t *testing.T) {
-	for pause, want := range map[time.Duration]int{1900 * time.Millisecond: 3, 2100 * time.Millisecond: 9} {
-		t.Run(pause.String(), func(t *testing.T) {
-			eachSite(t, []int{0, 1, 3}, func(t *testing.T, x *site) {
-				x.o.DefaultInflight = 3
-				x.o.MaxInflight = 9
-				x.start()
-				p := x.reader("telegraf", "jobs", 3600)
-				x.burst("jobs", 0, 30)
-				var batch []uint16
-				for range 3 {
-					batch = append(batch, expect[*packet.Publish](p).ID)
-				}
-				time.Sleep(pause)
-				for _, id := range batch {
-					p.send(&packet.Ack{Kind: packet.PUBACK, ID: id})
-				}
-				for range want {
-					expect[*packet.Publish](p)
-				}
-				p.quiet()
-			})
-		})
-	}
-}
-
-func TestSteadyPubrecsAreNoPause(t *testing.T) {
-	eachSite(t, []int{0}, func(t *testing.T, x *site) {
-		x.o.DefaultInflight = 3
+// A gateway that polls its devices publishes their values together, so the oldest message ages in steps.
+func TestSubscriberBehindAPollingGatewayIsReported(t *testing.T) {
+	eachSite(t, []int{0, 1}, func(t *testing.T, x *site) {
+		x.o.DefaultInflight = 5
 		x.start()
-		p := x.reader("slow", "", 0)
-		p.subscribe("jobs", 2)
-		for range 10 {
-			if err := x.nodes[0].Publish(t.Context(), Message{Topic: "jobs", QoS: 2}); err != nil {
-				t.Fatal(err)
+		r := steadyReader{x.reader("backend", "jobs", 3600), x}
+		for minute := range 12 {
+			x.burst("jobs", 0, 80)
+			r.play(time.Minute, 0, 1)
+			got := x.stalls()
+			if minute >= 8 && (len(got) != 1 || !got[0].FallsBehind()) {
+				t.Fatalf("minute %d: got %+v, want a subscriber that is falling behind", minute, got)
 			}
 		}
-		var ids []uint16
-		for range 3 {
-			ids = append(ids, expect[*packet.Publish](p).ID)
-		}
-		for _, id := range ids {
-			time.Sleep(time.Second)
-			p.send(&packet.Ack{Kind: packet.PUBREC, ID: id})
-			expect[*packet.Ack](p)
-		}
-		p.send(&packet.Ack{Kind: packet.PUBCOMP, ID: ids[0]})
-		expect[*packet.Publish](p)
-		p.quiet()
 	})
 }

@@ -15,28 +15,46 @@ type Backlog struct {
 	DefaultWindow int           // the window, if limits.default_inflight is what limits it
 }
 
-// Trend follows the samples of one backlog for as long as it keeps getting older. The zero value has no samples.
+// Trend follows the samples of one backlog for as long as the window stays full. The zero value has no samples.
 type Trend struct {
-	since   time.Time
-	samples int
-	recent  [risingPeriods]Backlog // the latest first
+	since  time.Time
+	rising int                        // the number of periods in a row in which the backlog got older
+	recent [risingPeriods + 1]Backlog // the latest first
 }
 
 // With returns the trend after another sample.
 func (t Trend) With(x Backlog, now time.Time) Trend {
-	if t.samples == 0 || x.Age <= t.recent[0].Age {
-		t = Trend{since: now}
+	switch {
+	case t.since.IsZero():
+		t.since = now
+	case x.Age > t.recent[0].Age:
+		t.rising++
+	default:
+		t.rising = 0
 	}
 	copy(t.recent[1:], t.recent[:])
 	t.recent[0] = x
-	t.samples++
 	return t
 }
 
-// FallsBehind reports whether the backlog has kept getting older, without getting smaller. The messages of a burst also
-// get older while the subscriber catches up with them.
+// FallsBehind reports whether the subscriber acknowledges messages more slowly than they arrive.
 func (t Trend) FallsBehind() bool {
-	return t.samples > risingPeriods && t.recent[0].Messages >= t.recent[risingPeriods-1].Messages
+	return t.agesSteadily() || t.growsInSteps()
+}
+
+// agesSteadily reports whether the backlog has got older in each period, without getting smaller. The messages of a
+// burst also get older while the subscriber catches up with them.
+func (t Trend) agesSteadily() bool {
+	return t.rising >= risingPeriods && t.recent[0].Messages >= t.recent[risingPeriods-1].Messages
+}
+
+// growsInSteps reports whether a backlog that is some minutes old has grown, without getting younger. If the source
+// publishes in regular batches, as a polling gateway does, the age stays the same in some periods.
+func (t Trend) growsInSteps() bool {
+	first := t.recent[risingPeriods]
+	latest := t.recent[0]
+	hasGrown := first.Messages > 0 && latest.Messages > first.Messages
+	return hasGrown && latest.Age >= first.Age && latest.Age >= risingPeriods*BacklogPeriod
 }
 
 // Finding describes a trend that FallsBehind. The caller adds the client and the number of messages in flight.

@@ -1,0 +1,35 @@
+package judge
+
+import (
+	"testing"
+	"time"
+)
+
+func TestTrendFallsBehind(t *testing.T) {
+	for _, c := range []struct {
+		name     string
+		messages []int // in each sample
+		seconds  []int // the age in each sample
+		want     bool
+	}{
+		{"older in each period", []int{10, 20, 30, 40}, []int{10, 20, 30, 40}, true},
+		{"older for two periods", []int{10, 20, 30}, []int{200, 220, 240}, false},
+		{"older, at the queue's limit", []int{50, 50, 50, 50}, []int{10, 20, 30, 40}, true},
+		{"constant age and size", []int{50, 50, 50, 50, 50}, []int{30, 30, 30, 30, 30}, false},
+		{"constant age and size, minutes late", []int{50, 50, 50, 50, 50}, []int{600, 600, 600, 600, 600}, false},
+		{"a burst that shrinks", []int{400, 300, 200, 100}, []int{60, 120, 180, 240}, false},
+		{"older in steps", []int{100, 140, 180, 220}, []int{120, 120, 180, 180}, true},
+		{"older in steps, but under three minutes", []int{100, 140, 180, 220}, []int{119, 119, 179, 179}, false},
+		{"larger, but younger", []int{100, 140, 180, 220}, []int{300, 300, 240, 240}, false},
+		{"catching up after falling behind", []int{100, 140, 180, 220, 130}, []int{120, 120, 180, 180, 180}, false},
+	} {
+		var trend Trend
+		for i, messages := range c.messages {
+			sample := Backlog{Messages: messages, Age: time.Duration(c.seconds[i]) * time.Second}
+			trend = trend.With(sample, time.Unix(1e9, 0).Add(time.Duration(i)*BacklogPeriod))
+		}
+		if got := trend.FallsBehind(); got != c.want {
+			t.Errorf("%s: got %t, want %t", c.name, got, c.want)
+		}
+	}
+}
