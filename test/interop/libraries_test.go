@@ -12,7 +12,11 @@ import (
 	mqtt "github.com/eclipse/paho.mqtt.golang"
 
 	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/packet"
 )
+
+// defaultWindow is limits.default_inflight in the generated configuration.
+const defaultWindow = 20
 
 // TestLibraries runs the same scenarios with each client library against Mosquitto and against Myelin's generated
 // configuration. It fails where only Myelin is late, loses a message or drops the connection.
@@ -35,6 +39,14 @@ func TestLibraries(t *testing.T) {
 	})
 	// Another Python in PATH does not see Debian's packages.
 	python := func(loop string) []string { return []string{"/usr/bin/python3", "testdata/library.py", loop} }
+	for _, slow := range []slowHandler{{qos: 1, seconds: "1.1", messages: 5}, {qos: 2, seconds: "0.3", messages: 30}} {
+		t.Run(fmt.Sprintf("paho-python-slow-qos%d/tcp", slow.qos), func(t *testing.T) {
+			t.Parallel()
+			for _, b := range brokers {
+				slow.checkWindow(newLibraryClient(t, b, python("thread"), "tcp"))
+			}
+		})
+	}
 	for _, library := range []struct {
 		name                string
 		command, transports []string
@@ -137,13 +149,33 @@ func queuedForSlowHandler(c *libraryClient) error {
 	return nil
 }
 
+// slowHandler is a handler for Paho's network thread that is slow enough to leave gaps of over two seconds between its
+// writes. The thread writes two PUBACKs at a time, or the PUBCOMPs of a whole window.
+type slowHandler struct {
+	qos      packet.QoS
+	seconds  string // for each message
+	messages int
+}
+
+// checkWindow checks that the client keeps its small window. Otherwise the answer to a request, which stands for a
+// PINGRESP, waits behind the whole backlog.
+func (h slowHandler) checkWindow(c *libraryClient) {
+	backlog := numbered(200)
+	c.send(h.qos, slices.Repeat([]string{"sleep " + h.seconds}, h.messages)...)
+	c.send(h.qos, "subscribe "+c.id+"/other")
+	c.send(h.qos, backlog...)
+	c.start()
+	succeed(c.t, c.expect(backlog, "connected", "suback"))
+	ahead := slices.Index(c.seen, "suback") - 1 // without "connected"
+	if ahead > 2*defaultWindow {
+		c.t.Errorf("an answer waits behind %d messages, want at most %d", ahead, 2*defaultWindow)
+	}
+}
+
 // acknowledgeInBatches consumes like Telegraf, which acknowledges only when it flushes. After the first flush, the rest
 // of a backlog must arrive without another one.
 func acknowledgeInBatches(t *testing.T, b *libraryBroker) {
-	const (
-		defaultWindow = 20
-		flushInterval = 2500 * time.Millisecond
-	)
+	const flushInterval = 2500 * time.Millisecond
 	received := newInbox[mqtt.Message]()
 	consumer := open3(t, "tcp://"+b.addrs["tcp"], func(o *mqtt.ClientOptions) {
 		o.SetUsername(b.login.User).SetPassword(b.login.Password).SetCleanSession(false).SetAutoAckDisabled(true)

@@ -21,11 +21,11 @@ import (
 //
 // It prints a line for each event: "connected", "suback", "puback" or "message PAYLOAD". Two payloads are commands,
 // which it does not print: "subscribe FILTER..." sends a SUBSCRIBE with QoS 0 for each filter, and "publish TOPIC"
-// publishes "echo" with QoS 1.
+// publishes "echo" with QoS 1. The Python program also knows "sleep SECONDS", which blocks its handler.
 type libraryClient struct {
 	t         *testing.T
 	id        string
-	topic     string // its session subscribes to it with QoS 1
+	topic     string // its session subscribes to it with QoS 2
 	cmd       *exec.Cmd
 	events    inbox[string]
 	seen      []string
@@ -43,7 +43,7 @@ func newLibraryClient(t *testing.T, b *libraryBroker, command []string, transpor
 	c := &libraryClient{t: t, id: unique("library"), events: newInbox[string](), publisher: b.connect(t, unique("publisher"))}
 	c.topic = c.id + "/in"
 	session := b.connect(t, c.id)
-	_, err := session.Subscribe(t.Context(), func(*client.Received) {}, client.Filter(c.topic, 1))
+	_, err := session.Subscribe(t.Context(), func(*client.Received) {}, client.Filter(c.topic, 2))
 	succeed(t, err)
 	succeed(t, session.Disconnect(t.Context()))
 

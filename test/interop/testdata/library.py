@@ -1,7 +1,9 @@
-# library.py own|external|asyncio TRANSPORT PORT CA USER PASSWORD ID: a client for TestLibraries.
+# library.py own|thread|external|asyncio TRANSPORT PORT CA USER PASSWORD ID: a client for TestLibraries.
 # libraryclient_test.go describes what it does.
 import select
 import sys
+import threading
+import time
 
 import paho.mqtt.client as paho
 
@@ -22,6 +24,8 @@ def handle(message, subscribe, publish):
             subscribe(topic, 0)
     elif verb == "publish":
         publish(topics[0], "echo", 1)
+    elif verb == "sleep":
+        time.sleep(float(topics[0]))
     else:
         report("message", message.payload.decode())
 
@@ -38,6 +42,14 @@ def connect():
     client.on_message = lambda _client, _data, message: handle(message, client.subscribe, client.publish)
     client.connect("127.0.0.1", int(port), KEEP_ALIVE)
     return client
+
+
+def run_thread():
+    """Uses Paho's network thread, which writes its acknowledgements only after it has read more packets."""
+    connect().loop_start()
+    for thread in threading.enumerate():
+        if thread is not threading.current_thread():
+            thread.join()
 
 
 def run_external():
@@ -84,6 +96,8 @@ def run_asyncio():
 
 if loop == "own":
     connect().loop_forever()
+elif loop == "thread":
+    run_thread()
 elif loop == "external":
     run_external()
 else:
