@@ -4,7 +4,7 @@
 # the last release.
 set -eu
 cd "$(dirname "$0")/../.."
-released=4f0ab76b
+released=59d3b058
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT

@@ -1,5 +1,5 @@
 // Package released holds what the releases, commits 1b3d19d, 2f447d3, d4ae2cf1, 807f36e5, a62f70ce, 47cac47c,
-// 68741329 and 4f0ab76b, promise to users and their programs.
+// 68741329, 4f0ab76b and 59d3b058, promise to users and their programs.
 //
 // # Names
 //
@@ -30,12 +30,13 @@
 // 47cac47c, a further cluster has queues that a burst took beyond their limit, and messages that a sink set aside and
 // retried. From 47cac47c on, the homes have rules on values. From 68741329 on, a further cluster has large records in
 // parts, and a further broker has declarations.jsonl, alarms.jsonl and rules on discovered devices. Both have users
-// with EMQX's password hashes. From 4f0ab76b on, a further broker has last values in history/values.jsonl.
+// with EMQX's password hashes. From 4f0ab76b on, a further broker has last values in history/values.jsonl. From
+// 59d3b058 on, a further broker has the alert of an absent gateway, and the watch of a detector behind it.
 //
 // Each server was ended with SIGKILL. The tests start today's program on the files, and check that each message arrives
 // once and in order. sessions_test.go says what the clients left, keys_test.go what was sealed, and data_test.go,
-// services_test.go, home_test.go, burst_test.go, large_test.go, discovery_test.go and values_test.go how the servers
-// ran. All keys, passwords and secrets were made for these tests.
+// services_test.go, home_test.go, burst_test.go, large_test.go, discovery_test.go, values_test.go and absence_test.go
+// how the servers ran. All keys, passwords and secrets were made for these tests.
 //
 // The functions named write in these files made the archives, and they are never made again. For a new release, add
 // it to releases in archive_test.go, build its program, and run
