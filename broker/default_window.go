@@ -8,8 +8,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/qos"
 )
 
-// Options.DefaultInflight protects slow clients. A client that acknowledges in batches, such as Telegraf, would get only
-// one such window for each batch, so this file lifts the limit for it. Both kinds of client pause with a full window.
+// Options.DefaultInflight protects slow clients. A client that acknowledges in batches, such as Telegraf, would get
+// only one such window per batch, so this file lifts the limit for it. Both kinds of client pause with a full window.
 // The batch consumer then acknowledges the whole window at once, and the slow client one message at a time.
 
 const (
@@ -76,8 +76,8 @@ func (x *fullWindow) countAcks(s *session, n int, now int64) (isBatch bool) {
 
 // batchSize returns the number of acknowledgements that make a batch after a pause, or 0 if no batch can follow.
 //
-// A batch of PUBCOMPs does not count. Paho for Python runs its handler when it receives a PUBREL, and writes the PUBCOMPs
-// for a whole window together, so a slow handler would look like a batch consumer.
+// A batch of PUBCOMPs does not count. Paho for Python runs its handler when it receives a PUBREL, and writes the
+// PUBCOMPs for a whole window together, so a slow handler would look like a batch consumer.
 func (s *session) batchSize() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
