@@ -10,12 +10,12 @@ import (
 
 // Options.DefaultInflight protects slow clients. A client that acknowledges in batches, such as Telegraf, would get
 // only one such window per batch, so this file lifts the limit for it. Both kinds of client pause with a full window.
-// The batch consumer then acknowledges the whole window at once, and the slow client one message at a time.
+// The batch consumer then acknowledges most of the window at once, and the slow client one message at a time.
 
 const (
 	// batchPause is the shortest time without an acknowledgement that counts as a pause.
 	batchPause = 2 * time.Second
-	// batchTime is the time after a pause in which the client must acknowledge its whole window. It allows for a round
+	// batchTime is the time after a pause in which the client must acknowledge its batch. It allows for a round
 	// trip on a slow link, during which the client's TCP stack may hold back all but the first acknowledgement.
 	batchTime = time.Second
 )
@@ -75,6 +75,7 @@ func (x *fullWindow) countAcks(s *session, n int, now int64) (isBatch bool) {
 }
 
 // batchSize returns the number of acknowledgements that make a batch after a pause, or 0 if no batch can follow.
+// That is three quarters of the window, because a consumer may keep its newest messages for the next batch.
 //
 // A batch of PUBCOMPs does not count. Paho for Python runs its handler when it receives a PUBREL, and writes the
 // PUBCOMPs for a whole window together, so a slow handler would look like a batch consumer.
@@ -84,7 +85,8 @@ func (s *session) batchSize() int {
 	if !s.fillsDefaultWindow() || s.awaitsPubcomp() {
 		return 0
 	}
-	return int(s.out.Send.Max)
+	window := int(s.out.Send.Max)
+	return window - window/4
 }
 
 // fillsDefaultWindow reports whether it is Options.DefaultInflight that holds back the session's messages, rather than

@@ -44,6 +44,25 @@ func TestOnlyABatchAfterAPauseLiftsTheDefaultWindow(t *testing.T) {
 	}
 }
 
+func TestABatchNeedNotEmptyTheDefaultWindow(t *testing.T) {
+	for acknowledged, want := range map[int]int{14: 14, 15: 25} {
+		eachSite(t, []int{0}, func(t *testing.T, x *site) {
+			x.o.DefaultInflight = 20
+			x.o.MaxInflight = 30
+			x.start()
+			p := x.reader("consumer", "jobs", 3600)
+			x.burst("jobs", 0, 60)
+			ids := p.receiveIDs(20)
+			time.Sleep(3 * time.Second)
+			for _, id := range ids[:acknowledged] {
+				p.send(&packet.Ack{Kind: packet.PUBACK, ID: id})
+			}
+			p.receiveIDs(want)
+			p.quiet()
+		})
+	}
+}
+
 func TestSteadyPubrecsAreNoPause(t *testing.T) {
 	eachSite(t, []int{0}, func(t *testing.T, x *site) {
 		p, ids := fillWindowWithQoS2(t, x)

@@ -8,6 +8,9 @@ const BacklogPeriod = time.Minute
 // risingPeriods is the number of periods in a row in which a backlog must get older to be a finding.
 const risingPeriods = 3
 
+// minAgeStep is the least increase in age that counts as a step. The age of a constant backlog varies by some seconds.
+const minAgeStep = BacklogPeriod / 2
+
 // Backlog is a sample of the messages that wait behind a subscriber's full window.
 type Backlog struct {
 	Messages      int
@@ -48,13 +51,13 @@ func (t Trend) agesSteadily() bool {
 	return t.rising >= risingPeriods && t.recent[0].Messages >= t.recent[risingPeriods-1].Messages
 }
 
-// growsInSteps reports whether a backlog that is some minutes old has grown, without getting younger. If the source
+// growsInSteps reports whether a backlog that is some minutes old has grown and got a step older. If the source
 // publishes in regular batches, as a polling gateway does, the age stays the same in some periods.
 func (t Trend) growsInSteps() bool {
 	first := t.recent[risingPeriods]
 	latest := t.recent[0]
 	hasGrown := first.Messages > 0 && latest.Messages > first.Messages
-	return hasGrown && latest.Age >= first.Age && latest.Age >= risingPeriods*BacklogPeriod
+	return hasGrown && latest.Age >= first.Age+minAgeStep && latest.Age >= risingPeriods*BacklogPeriod
 }
 
 // Finding describes a trend that FallsBehind. The caller adds the client and the number of messages in flight.

@@ -17,6 +17,8 @@ func TestTrendFallsBehind(t *testing.T) {
 		{"older, at the queue's limit", []int{50, 50, 50, 50}, []int{10, 20, 30, 40}, true},
 		{"constant age and size", []int{50, 50, 50, 50, 50}, []int{30, 30, 30, 30, 30}, false},
 		{"constant age and size, minutes late", []int{50, 50, 50, 50, 50}, []int{600, 600, 600, 600, 600}, false},
+		{"constant apart from jitter", []int{210, 211, 209, 212}, []int{210, 210, 209, 212}, false},
+		{"constant size, and a step older", []int{50, 50, 50, 50}, []int{600, 600, 660, 660}, false},
 		{"a burst that shrinks", []int{400, 300, 200, 100}, []int{60, 120, 180, 240}, false},
 		{"older in steps", []int{100, 140, 180, 220}, []int{120, 120, 180, 180}, true},
 		{"older in steps, but under three minutes", []int{100, 140, 180, 220}, []int{119, 119, 179, 179}, false},
