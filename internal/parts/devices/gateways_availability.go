@@ -2,7 +2,6 @@ package devices
 
 import (
 	"slices"
-	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
@@ -44,7 +43,7 @@ func (r *roster) applyToGateway(e *entry, values declared.Values) {
 	}
 	g.isUnavailable = true
 	lastValue := r.lastValueBehind(e, values)
-	valid := slices.IndexFunc(offline, func(v *current.Value) bool { return !e.mayBeOldWill(v, lastValue) })
+	valid := slices.IndexFunc(offline, func(v *current.Value) bool { return !e.willEvidence(v, lastValue).mayBeOldWill() })
 	if valid < 0 {
 		return
 	}
@@ -101,40 +100,35 @@ func (r *roster) lastValueBehind(gateway *entry, values declared.Values) (last i
 	return last
 }
 
-// lateWillLimit is how long after a restart the broker may publish the will of the old connection, whose keep alive
-// must expire first.
-const lateWillLimit = 20 * time.Minute
-
-// overruleLateWills takes back the will of a gateway's old connection, if values of its devices have followed. Such a
-// will arrives soon after the new connection has begun, has the topic of that connection's will, and replaces its
-// "online". Any other "offline" counts.
+// overruleLateWills sets the availability of a gateway's devices back to online where a late will has changed it.
 func (j *declaredJoin) overruleLateWills(gateway *entry, devices []entry) {
 	if !gateway.Connected || gateway.Will == nil {
 		return
 	}
 	lastValue := j.lastValueBehind(gateway, j.values)
-	connected := timeOf(gateway.connectedAt())
-	isGatewayWill := func(_ *declared.Entity, v *current.Value) bool {
-		replacesOnline := isOff(v) && v.Sender.Client == gateway.ID && v.Changed.Equal(v.At)
-		return v.IsWill && v.Topic == string(gateway.Will.Topic()) && replacesOnline
+	isLateWill := func(_ *declared.Entity, v *current.Value) bool {
+		return gateway.willEvidence(v, lastValue).isLateWill()
 	}
 	for i := range devices {
-		for _, v := range devices[i].availability(j.values, isGatewayWill) {
-			isSoonAfter := !v.At.Before(connected) && v.At.Sub(connected) < lateWillLimit
-			if isSoonAfter && lastValue > v.At.Unix() {
-				v.Text = declared.On // j.values holds copies
-				v.Changed = connected
-			}
+		for _, v := range devices[i].availability(j.values, isLateWill) {
+			v.Text = declared.On // j.values holds copies
+			v.Changed = timeOf(gateway.connectedAt())
 		}
 	}
 }
 
-// mayBeOldWill reports whether an "offline" of a connected gateway may be the will of an earlier connection. If it is
-// only known as a retained message, an unretained one may have taken it back.
-func (e *entry) mayBeOldWill(v *current.Value, lastValue int64) bool {
-	at := v.At.Unix()
-	if at > e.connectedAt() && v.Sender.Client != "" {
-		return v.Sender.Client != e.ID
+// willEvidence describes v, which is the value of an availability topic of the connected client e.
+func (e *entry) willEvidence(v *current.Value, lastValue int64) willEvidence {
+	return willEvidence{
+		connectedAt:   e.connectedAt(),
+		at:            v.At.Unix(),
+		lastValue:     lastValue,
+		isOffline:     isOff(v),
+		changedState:  v.Changed.Equal(v.At),
+		isRetained:    v.Source.IsRetained(),
+		isWill:        v.IsWill,
+		hasSender:     v.Sender.Client != "",
+		isFromClient:  v.Sender.Client == e.ID,
+		isOnWillTopic: e.Will != nil && v.Topic == string(e.Will.Topic()),
 	}
-	return lastValue > at || (v.Source.IsRetained() && at < e.connectedAt())
 }

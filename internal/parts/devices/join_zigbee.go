@@ -57,13 +57,14 @@ func (r *roster) gatewayOfNetwork(n *zigbee.Network, last *visits.Visit) network
 	}
 	g.index = r.lookUp("client", last.Client)
 	hasReturned := n.State != nil && g.reachable && n.State.Since.UnixMilli() > last.Ended // through a bridge
+	evidence := zigbeeEvidence{isConnected: g.index >= 0 && r.all[g.index].Connected, saysOffline: !g.reachable}
+	g.reachable = !evidence.isOffline()
+	hasLeft := !evidence.isConnected && last.Ended != 0 && !hasReturned
 	switch {
-	case g.index >= 0 && r.all[g.index].Connected: // its state may be a late will
-		g.reachable = true
-	case g.index >= 0 && last.Ended != 0 && g.reachable && !hasReturned: // a disabled user leaves no will
+	case hasLeft && g.index >= 0 && g.reachable: // a disabled user leaves no will
 		g.reachable = false
 		g.lostAt = last.Ended / 1000
-	case g.index < 0 && last.Ended != 0 && last.UserID != 0 && !hasReturned:
+	case hasLeft && g.index < 0 && last.UserID != 0:
 		g.isRemoved = true
 		g.reachable = false
 		g.lostAt = last.Ended / 1000
