@@ -128,6 +128,12 @@ var intendedDifferences = []difference{
 			"why --client tablet --topic garden/gate: [#1].reasons[#1].text was 'its only subscription, …",
 		},
 	},
+	{
+		release: "59d3b058",
+		reason:  "a receiver may act on an empty message",
+		guide:   "skip any topic that carries commands",
+		changes: []string{"device show …removal[…].text was 'Delete its last values and retained messages.…"},
+	},
 }
 
 // newSetting is a change that needs no reason, like a new field.

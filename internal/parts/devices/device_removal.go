@@ -72,7 +72,8 @@ func (a *API) removalOf(d *DeviceDetail, r *roster, e *entry) (all removal) {
 		all.run("Remove its user, with all its sessions and queued messages.", ctlCommand("user remove", e.name))
 	}
 	topics := a.ownTopics(r, removed, d.Topic)
-	all.run("Delete its last values and retained messages. Subscribers receive an empty message.", each(topics, clearCommand)...)
+	all.run("Delete its last values and retained messages. Subscribers receive an empty message and may act on it, "+
+		"so skip any topic that carries commands.", each(topics, clearCommand)...)
 	if e.source == fromUser {
 		return all
 	}
@@ -165,9 +166,11 @@ func (a *API) ownTopics(r *roster, some []*entry, heardOn string) (topics []stri
 			topics = append(topics, e.details.topic+zigbee.AvailabilitySuffix)
 		}
 	}
-	for _, found := range a.values.FindValues(wanted...) {
+	for i, found := range a.values.FindValues(wanted...) {
 		for _, v := range found.Values {
-			topics = append(topics, v.Topic)
+			if !some[i].isApp() || a.mustBeCleared(&v) {
+				topics = append(topics, v.Topic)
+			}
 		}
 	}
 	topics = append(topics, a.relatedRetained(topics)...)
@@ -179,6 +182,17 @@ func (a *API) ownTopics(r *roster, some []*entry, heardOn string) (topics []stri
 		return i >= 0 && !isOwn[r.all[i].id()]
 	}
 	return slices.DeleteFunc(topics, func(name string) bool { return slices.ContainsFunc(r.declarations.On(name), isOfAnother) })
+}
+
+// isApp reports whether a device is the user of a program that sends commands to other devices.
+func (e *entry) isApp() bool {
+	return e.source == fromUser && (e.user.Kind == "app" || e.user.Kind == "home-assistant")
+}
+
+// mustBeCleared reports whether a value of an app is retained, or would keep raising an alert. The app's other topics
+// are left alone: they may carry commands, and a receiver may act on an empty message.
+func (a *API) mustBeCleared(v *current.Value) bool {
+	return !v.AlarmSince.IsZero() || v.IsLowBattery(true) || a.values.Broker().RetainedLevel(v.Topic).Message != nil
 }
 
 func clearCommand(topic string) string {

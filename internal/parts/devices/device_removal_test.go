@@ -5,6 +5,10 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/access/identity"
+	"github.com/myelin-mqtt/myelin/internal/observe/current"
 )
 
 func TestRemovalShowsNoControlCharacters(t *testing.T) {
@@ -16,16 +20,21 @@ func TestRemovalShowsNoControlCharacters(t *testing.T) {
 	}
 }
 
-func (h *ruledHome) expectRemoval(device string, want ...string) {
+func (h *ruledHome) removalCommands(device string) (got []string) {
 	h.t.Helper()
 	r := h.roster()
 	d := h.detail(device)
 	e := &r.all[r.watchedAs(device)]
 	h.api.addAlert(&d, r, e, true)
-	var got []string
 	for _, step := range h.api.removalOf(&d, r, e) {
 		got = append(got, step.Commands...)
 	}
+	return got
+}
+
+func (h *ruledHome) expectRemoval(device string, want ...string) {
+	h.t.Helper()
+	got := h.removalCommands(device)
 	for _, command := range want {
 		if !slices.Contains(got, command) {
 			h.t.Errorf("%s: got the commands %q, want %q among them", device, got, command)
@@ -51,4 +60,30 @@ func TestRemovingAGatewayRemovesItsDevices(t *testing.T) {
 		h.expectRemoval("client:zwave", "myelin ctl probe remove 'device declared:zwave/hall'",
 			clearCommand("homeassistant/binary_sensor/zwave/config"), clearCommand("zwave/hall"))
 	})
+}
+
+func TestRemovingAnAppSendsNothingToItsCommandTopics(t *testing.T) {
+	for kind, clearsAll := range map[string]bool{"app": false, "home-assistant": false, "other": true} {
+		t.Run(kind, func(t *testing.T) {
+			inDetectorHome(t, func(h *detectorHome) {
+				u := identity.User{Name: "script", ID: 8, Profile: &identity.Profile{Kind: kind}}
+				h.storeUser(u.Name, u.Value())
+				c := h.logInAs("script", "script", "")
+				h.publish(c, "script/mode", "3", true)
+				unretained := map[string]string{
+					"garage/door/trigger": "1", "script/kitchen": `{"smoke":true}`, "script/remote": `{"battery":4}`,
+				}
+				now := time.Now().UnixMilli()
+				for name, payload := range unretained { // as the history would pass them on
+					h.api.values.Offer(current.Message{Topic: name, Client: "script", Payload: []byte(payload), Millis: now})
+				}
+				h.pass(1)
+				h.expectRemoval("user:script", clearCommand("script/mode"), clearCommand("script/kitchen"), clearCommand("script/remote"))
+				got := h.removalCommands("user:script")
+				if slices.Contains(got, clearCommand("garage/door/trigger")) != clearsAll {
+					t.Errorf("got the commands %q, want one for the garage door: %t", got, clearsAll)
+				}
+			})
+		})
+	}
 }
