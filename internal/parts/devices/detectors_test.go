@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -403,6 +404,39 @@ func TestAWatchPausesWhileValuesThatExpireAreLoaded(t *testing.T) {
 					t.Errorf("%s, values loaded: %v: got paused %v, want %v", id, isLoaded, got, want)
 				}
 			}
+		}
+	})
+}
+
+func TestASleepingZWaveDetectorIsNamedAsUnwatched(t *testing.T) {
+	const config = `{"device_class": "smoke", "state_topic": "zwave/%[1]s", "unique_id": "%[1]s", "availability_mode": "all",
+		"availability": [{"topic": "zwave/status"}, {"topic": "zwave/%[1]s/status",
+		"value_template": "{{ 'online' if value_json.value else 'offline' }}"}], "device": {"identifiers": ["%[1]s"], "name": "%[1]s"}}`
+	inDetectorHome(t, func(h *detectorHome) {
+		h.startZWave("zwave", true)
+		setStatus := func(name, status string) {
+			h.send("zwave", "zwave/"+name+"/status", `{"value":true,"status":"`+status+`"}`)
+		}
+		for name, status := range map[string]string{"attic": "Alive", "hall": "Asleep", "shed": "Awake", "stairs": "Alive"} {
+			h.send("zwave", "homeassistant/binary_sensor/"+name+"/config", fmt.Sprintf(config, name))
+			h.send("zwave", "zwave/"+name, "OFF")
+			setStatus(name, status)
+		}
+		h.pass(2)
+		h.askForAll()
+		h.expectCoverage("offered [], unwatched [hall shed]")
+		h.expectWatch("attic", time.Hour)
+		if got := h.detail("hall").Alert; got != nil {
+			h.t.Errorf("got the watch %+v, want none on a sleeping detector", got)
+		}
+
+		setStatus("stairs", "Asleep") // it has a watch, as after an upgrade
+		h.pass(70)
+		h.expect("with a watch on a sleeping detector")
+		h.expectCoverage("offered [], unwatched [hall shed stairs]")
+		_, unwatched := h.api.coverage(h.roster())
+		if slices.ContainsFunc(unwatched, func(x UnwatchedDetector) bool { return !x.Sleeps }) {
+			h.t.Errorf("got %+v, want each marked as sleeping", unwatched)
 		}
 	})
 }

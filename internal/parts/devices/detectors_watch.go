@@ -3,6 +3,7 @@ package devices
 import (
 	"context"
 	"maps"
+	"regexp"
 	"slices"
 	"time"
 
@@ -21,8 +22,9 @@ import (
 
 // UnwatchedDetector is a detector that can stop working without an alert.
 type UnwatchedDetector struct {
-	ID   string `json:"id"`
-	Name string `json:"name"`
+	ID     string `json:"id"`
+	Name   string `json:"name"`
+	Sleeps bool   `json:"sleeps,omitempty" doc:"It is a Z-Wave node that sleeps, so no watch on it can fail."`
 }
 
 const (
@@ -36,6 +38,7 @@ type detector struct {
 	topics   []string // of its values
 	hasWatch bool     // a probe would notice its death
 	canWatch bool     // a rule for all detectors gives it a watch, if there is space for one
+	sleeps   bool     // see isSleepingNode
 }
 
 func (d detector) sendsOn(filter string) bool {
@@ -59,6 +62,11 @@ func (a *API) detectorsInUse(r *roster) (all []detector) {
 			d.hasWatch = d.canWatch || !isDetectorWatch(p)
 		} else {
 			d.hasWatch = e.probe != nil && !d.canWatch
+		}
+		if d.canWatch && a.isSleepingNode(r, e) {
+			d.sleeps = true
+			d.canWatch = false
+			d.hasWatch = false
 		}
 		all = append(all, d)
 	}
@@ -112,6 +120,26 @@ func (a *API) reportsDeath(r *roster, e *entry) bool {
 		return false
 	}
 	return r.hasOwnAvailability(e) && (e.source == fromZigbee || a.values.HearsAny(e.declared().topics))
+}
+
+// sleepingStatus matches the status that Z-Wave JS UI publishes for a node that runs on a battery.
+var sleepingStatus = regexp.MustCompile(`"status": ?"(Asleep|Awake)"`)
+
+// isSleepingNode reports whether the retained availability of a device is that of a Z-Wave node that sleeps. Its
+// gateway never reports such a node as dead, so no watch on it can fail.
+func (a *API) isSleepingNode(r *roster, e *entry) bool {
+	if e.declared() == nil {
+		return false
+	}
+	for _, x := range e.declared().entities {
+		for _, source := range x.Availability {
+			if !r.declarations.IsShared(source) {
+				m := a.values.Broker().RetainedLevel(source.Topic).Message
+				return m != nil && sleepingStatus.Match(m.Message().Payload)
+			}
+		}
+	}
+	return false
 }
 
 // spaceForDetectors returns how many more watches of detectors may be stored. A tenth of the space is left to others.
@@ -171,7 +199,7 @@ func (a *API) coverage(r *roster) (unguarded []UnguardedGateway, unwatched []Unw
 		case d.canWatch && hasSpace:
 			lacking[d.entry]++
 		case len(unwatched) < maxUnwatched:
-			unwatched = append(unwatched, UnwatchedDetector{d.id(), d.name})
+			unwatched = append(unwatched, UnwatchedDetector{ID: d.id(), Name: d.name, Sleeps: d.sleeps})
 		}
 	}
 	return a.unguarded(r, rules, lacking), unwatched

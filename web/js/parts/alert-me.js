@@ -10,6 +10,7 @@ import { deviceLink } from './links.js'
 
 /** @import { Answer } from '../api.js' */
 /** @import { Page } from '../view.js' */
+/** @typedef {NonNullable<Answer<'/devices'>['unwatched']>} Unwatched */
 
 /** The words that follow "Alert me when", by the parameter `all` of the operation watch-device. */
 export const gatewayRules = {
@@ -99,7 +100,7 @@ const namedDetectors = 10
 /**
  * Names the detectors that can stop working without an alert.
  *
- * @param {NonNullable<Answer<'/devices'>['unwatched']>} detectors
+ * @param {Unwatched} detectors
  * @param {Page} page
  */
 export function unwatchedDetectors(detectors, page) {
@@ -109,22 +110,39 @@ export function unwatchedDetectors(detectors, page) {
     dismiss({ dismissal }, page.now)
     page.draw()
   }
-  const isOne = detectors.length === 1
+  const sleeping = detectors.filter((it) => it.sleeps)
+  const others = detectors.filter((it) => !it.sleeps)
+  const forOthers =
+    others.length === 1
+      ? 'Test it regularly, or turn on an alert on its page.'
+      : 'Test them regularly, or turn on an alert on their pages.'
   return h(
     'section.offer.unwatched',
     { key: 'unwatched' },
     h(
-      'p',
-      `You will not be alerted if ${isOne ? 'this detector stops' : 'these detectors stop'} working: `,
-      detectors
-        .toSorted(byName)
-        .slice(0, namedDetectors)
-        .map((it, i) => [i > 0 && ', ', deviceLink(page, it)]),
-      detectors.length > namedDetectors ? ' and others. ' : '. ',
-      isOne
-        ? 'Test it regularly, or turn on an alert on its page.'
-        : 'Test them regularly, or turn on an alert on their pages.',
+      'div',
+      others.length > 0 && h('p', noAlertFor(others, page), forOthers),
+      sleeping.length > 0 && h('p', noAlertFor(sleeping, page), adviceForSleeping(page)),
     ),
     linkButton('Dismiss', hide),
   )
 }
+
+/** @param {Unwatched} detectors @param {Page} page */
+const noAlertFor = (detectors, page) => [
+  `You will not be alerted if ${detectors.length === 1 ? 'this detector stops' : 'these detectors stop'} working: `,
+  detectors
+    .toSorted(byName)
+    .slice(0, namedDetectors)
+    .map((it, i) => [i > 0 && ', ', deviceLink(page, it)]),
+  detectors.length > namedDetectors ? ' and others. ' : '. ',
+]
+
+/** The alert on the page of such a detector cannot fire. @param {Page} page */
+const adviceForSleeping = (page) => [
+  'Z-Wave never reports a sleeping detector as dead. To be alerted, ',
+  h('a', { href: page.link('add-probe') }, 'add a probe'),
+  ' of the kind “Devices publish on time” for the detector’s topic ',
+  h('code', 'lastActive'),
+  ', and allow more time than its wake-up interval. The detector stays on this list.',
+]
