@@ -58,8 +58,7 @@ func (r *roster) isReportedOffline(e *entry, started time.Time) bool {
 	return e.reported.state == judge.Offline && r.hasWorkingGateway(e, started)
 }
 
-// hasWorkingGateway reports whether the gateway of a device can tell its state. A gateway that has just started may not
-// have reached its devices yet.
+// hasWorkingGateway reports whether the gateway of a device can tell its state.
 func (r *roster) hasWorkingGateway(e *entry, started time.Time) bool {
 	if !e.isBehindGateway() || e.isCutOff() {
 		return false
@@ -69,6 +68,12 @@ func (r *roster) hasWorkingGateway(e *entry, started time.Time) bool {
 			return false
 		}
 	}
+	return r.hasSettled(e, started)
+}
+
+// hasSettled reports whether the gateway of a device has had time to reach it. Until then, the gateway may report a
+// healthy device as offline, or a dead one as online.
+func (r *roster) hasSettled(e *entry, started time.Time) bool {
 	return r.at.Sub(r.reportingSince(e, started)) >= offlineGrace
 }
 
@@ -95,7 +100,7 @@ func (a *API) sightDetector(r *roster, e *entry, x *probe.Sighting) {
 	x.Retired = isUntracked || e.details.isGatewayRemoved || (g != nil && g.isDisabled())
 	x.Present = x.Present && !x.Retired
 	isMissing := e.reported.state == judge.Offline || e.details.hasExpired
-	isKnown := x.Present || (isMissing && r.hasWorkingGateway(e, a.started))
+	isKnown := (x.Present && r.hasSettled(e, a.started)) || (isMissing && r.hasWorkingGateway(e, a.started))
 	x.Paused = x.Paused || !isKnown
 	x.BrokerStart = r.reportingSince(e, a.started)
 	x.OnlySilent = e.details.hasExpired
@@ -104,11 +109,16 @@ func (a *API) sightDetector(r *roster, e *entry, x *probe.Sighting) {
 	}
 }
 
-// hasLeftNetwork reports whether a connected zigbee2mqtt no longer lists a watched detector. A Zigbee device can leave
-// its network by itself. Other detectors disappear only if they or their gateways are removed.
-func (r *roster) hasLeftNetwork(p monitor.StoredProbe) bool {
-	return !p.WatchesDeclared() && slices.ContainsFunc(r.gateways, func(i int32) bool {
+// zigbeeGatewayOf returns the zigbee2mqtt of a watched detector, or nil.
+func (r *roster) zigbeeGatewayOf(p monitor.StoredProbe) *entry {
+	if p.WatchesDeclared() {
+		return nil
+	}
+	for _, i := range r.gateways {
 		g := &r.all[i]
-		return g.Connected && g.asGateway().isZigbee() && strings.HasPrefix(p.Subscribe, g.asGateway().zigbeeBase)
-	})
+		if g.asGateway().isZigbee() && strings.HasPrefix(p.Subscribe, g.asGateway().zigbeeBase) {
+			return g
+		}
+	}
+	return nil
 }

@@ -129,6 +129,7 @@ func (e *entry) willEvidence(v *current.Value, lastValue int64) willEvidence {
 		isWill:        v.IsWill,
 		hasSender:     v.Sender.Client != "",
 		isFromClient:  v.Sender.Client == e.ID,
+		hasWill:       e.Will != nil,
 		isOnWillTopic: e.Will != nil && v.Topic == string(e.Will.Topic()),
 	}
 }

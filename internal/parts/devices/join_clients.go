@@ -204,7 +204,9 @@ func (j *clientJoin) settle(user string, some []int32) {
 		if v.Gateway != "" {
 			isWatched = v == j.lastOfGateway[v.Gateway]
 		}
-		if isWatched || (j.staysListed(v) && (beside || sessions >= manySessions)) {
+		// The earlier connections of a zigbee2mqtt are no devices of their own.
+		isDevice := v.Gateway == "" && j.staysListed(v) && (beside || sessions >= manySessions)
+		if isWatched || isDevice {
 			return false
 		}
 		j.all[i].source = dropped

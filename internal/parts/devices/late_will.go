@@ -32,11 +32,12 @@ type willEvidence struct {
 	hasSender    bool // a client is known to publish on the topic
 	isFromClient bool // that client has the ID of the current connection
 
-	isOnWillTopic bool // the current connection has a will with the topic of the message
+	hasWill       bool // the current connection has a will
+	isOnWillTopic bool // that will has the topic of the message
 }
 
-// isLateWill reports whether the devices behind a gateway count as online although the message says "offline". A mistake
-// would hide a dead detector, so the message must have every sign of a late will, and a value must have followed it.
+// isLateWill reports whether the devices behind a gateway count as online although the message says "offline". A
+// mistake would hide a dead detector, so the message must have every sign of a late will, and a value must follow it.
 func (x willEvidence) isLateWill() bool {
 	isOwnWill := x.isWill && x.isOnWillTopic && x.isFromClient
 	replacesOnline := x.isOffline && x.changedState
@@ -44,12 +45,15 @@ func (x willEvidence) isLateWill() bool {
 	return isOwnWill && replacesOnline && isSoonAfterConnect && x.lastValue > x.at
 }
 
-// mayBeOldWill reports whether an "offline" that the devices of a gateway share may stem from an earlier connection. The
-// gateway itself then stays online. A mistake in the other direction would send a false urgent alert, so a doubt is
+// mayBeOldWill reports whether an "offline" that the devices of a gateway share may stem from an earlier connection.
+// The gateway itself then stays online. Calling it offline by mistake would send a false urgent alert, so a doubt is
 // enough.
 func (x willEvidence) mayBeOldWill() bool {
+	if x.hasWill && !x.isOnWillTopic { // such as the state of a Z-Wave stick
+		return false
+	}
 	if x.at > x.connectedAt && x.hasSender {
-		return !x.isFromClient
+		return x.isWill || !x.isFromClient
 	}
 	return x.lastValue > x.at || (x.isRetained && x.at < x.connectedAt)
 }

@@ -11,14 +11,29 @@ import (
 func TestALateWillCountsUntilAValueFollowsIt(t *testing.T) {
 	inDetectorHome(t, func(h *detectorHome) {
 		h.startZWave("zwave", false, "hall", "attic")
-		// This home has no history, which would pass on the will of the old connection without a client.
-		h.api.values.Offer(current.Message{Topic: "zwave/status", Payload: []byte("offline"), Millis: time.Now().UnixMilli()})
+		h.offerLateWill()
 		h.pass(1)
 		h.expectState("declared:hub/hall", judge.Offline)
 		h.send("zwave", "zwave/attic", "OFF")
 		h.pass(1)
 		h.expectState("declared:hub/hall", judge.Online)
 	})
+}
+
+func TestALateWillOfAQuietGatewayRaisesNoAlert(t *testing.T) {
+	inDetectorHome(t, func(h *detectorHome) {
+		h.startZWave("zwave", true, "hall", "attic")
+		h.askForAll()
+		h.offerLateWill()
+		h.pass(70)
+		h.expectCauses("after the will", "[]")
+		h.expect("after the will")
+	})
+}
+
+// offerLateWill stands in for the history, which this home lacks. It would pass on a will without a client.
+func (h *detectorHome) offerLateWill() {
+	h.api.values.Offer(current.Message{Topic: "zwave/status", Payload: []byte("offline"), Millis: time.Now().UnixMilli()})
 }
 
 func TestRulesForLateWills(t *testing.T) {
@@ -29,25 +44,38 @@ func TestRulesForLateWills(t *testing.T) {
 	// The will of an old connection, with a value behind it.
 	lateWill := willEvidence{
 		connectedAt: connected, at: connected + 60, lastValue: connected + 90, isOffline: true, changedState: true, isWill: true,
-		hasSender: true, isFromClient: true, isOnWillTopic: true,
+		hasSender: true, isFromClient: true, hasWill: true, isOnWillTopic: true,
 	}
 	type verdicts struct{ isLateWill, mayBeOldWill, isOutdated bool }
 	for name, c := range map[string]struct {
 		change func(*willEvidence)
 		want   verdicts
 	}{
-		"a value follows":           {func(*willEvidence) {}, verdicts{true, false, true}},
-		"no value follows":          {func(x *willEvidence) { x.lastValue = x.at }, verdicts{false, false, false}},
-		"it repeats an offline":     {func(x *willEvidence) { x.changedState = false }, verdicts{false, false, true}},
-		"it says online":            {func(x *willEvidence) { x.isOffline = false }, verdicts{false, false, false}},
-		"the client has sent it":    {func(x *willEvidence) { x.isWill = false }, verdicts{false, false, true}},
-		"it is on another topic":    {func(x *willEvidence) { x.isOnWillTopic = false }, verdicts{false, false, true}},
-		"another client's topic":    {func(x *willEvidence) { x.isFromClient = false }, verdicts{false, true, true}},
+		"a value follows":        {func(*willEvidence) {}, verdicts{true, true, true}},
+		"no value follows":       {func(x *willEvidence) { x.lastValue = x.at }, verdicts{false, true, false}},
+		"it repeats an offline":  {func(x *willEvidence) { x.changedState = false }, verdicts{false, true, true}},
+		"it says online":         {func(x *willEvidence) { x.isOffline = false }, verdicts{false, true, false}},
+		"the client has sent it": {func(x *willEvidence) { x.isWill = false }, verdicts{false, false, true}},
+		"it is on another topic": {func(x *willEvidence) { x.isOnWillTopic = false }, verdicts{false, false, true}},
+		"another client's topic": {func(x *willEvidence) { x.isFromClient = false }, verdicts{false, true, true}},
+		"another client has sent it": {
+			func(x *willEvidence) {
+				x.isWill = false
+				x.isFromClient = false
+			},
+			verdicts{false, true, true},
+		},
 		"in the second of connect":  {func(x *willEvidence) { x.at = connected }, verdicts{true, true, true}},
 		"before the connection":     {func(x *willEvidence) { x.at = connected - 1 }, verdicts{false, true, true}},
-		"just within the limit":     {func(x *willEvidence) { x.shift(limit - 61) }, verdicts{true, false, true}},
-		"at the limit":              {func(x *willEvidence) { x.shift(limit - 60) }, verdicts{false, false, true}},
+		"just within the limit":     {func(x *willEvidence) { x.shift(limit - 61) }, verdicts{true, true, true}},
+		"at the limit":              {func(x *willEvidence) { x.shift(limit - 60) }, verdicts{false, true, true}},
 		"the value is also earlier": {func(x *willEvidence) { x.shift(-90) }, verdicts{false, true, false}},
+		"an earlier offline of a stick": {
+			func(x *willEvidence) {
+				*x = willEvidence{connectedAt: connected, at: connected - 2, lastValue: connected - 1, hasWill: true}
+			},
+			verdicts{false, false, false},
+		},
 		"an earlier offline, and no value": {
 			func(x *willEvidence) { *x = willEvidence{connectedAt: connected, at: connected - 1, isOffline: true} },
 			verdicts{false, false, false},

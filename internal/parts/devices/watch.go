@@ -55,8 +55,14 @@ func (a *API) sight(ctx context.Context, s *api.Server, id string, limit time.Du
 	}
 	i := r.watchedAs(id)
 	watch := a.storedProbes()[monitor.WatchPrefix+id]
-	if i < 0 && isDetectorWatch(watch) && !r.hasLeftNetwork(watch) {
-		return probe.Sighting{BrokerStart: a.started, Retired: true, Unlisted: true}, nil
+	if i < 0 && isDetectorWatch(watch) {
+		// A Zigbee device can leave its network by itself, so its watch fails while its gateway is connected, and
+		// pauses while the gateway is offline. Other detectors disappear only if they or their gateways are removed.
+		g := r.zigbeeGatewayOf(watch)
+		if g == nil || !g.Connected {
+			isRetired := g == nil || g.isDisabled()
+			return probe.Sighting{BrokerStart: a.started, Retired: isRetired, Paused: !isRetired, Unlisted: true}, nil
+		}
 	}
 	if i < 0 {
 		const hint = "if the device was removed, remove its watch in the web UI or with `myelin ctl probe remove`"
