@@ -41,21 +41,26 @@ type value struct {
 	At                time.Time
 }
 
-// rows returns the list of devices.
-func (h *home) rows() map[*device][]row {
-	var list struct{ Items []row }
+// list returns the list of devices, and the detectors that it names as unwatched.
+func (h *home) list() (rows map[*device][]row, unwatched []row) {
+	var list struct{ Items, Unwatched []row }
 	h.call("GET", "devices?flat=true&values=true&limit=500", nil, &list)
-	rows := map[*device][]row{}
+	rows = map[*device][]row{}
 	for _, r := range list.Items {
 		d := h.deviceIn(r.Name)
 		rows[d] = append(rows[d], r)
 	}
+	return rows, list.Unwatched
+}
+
+func (h *home) rows() map[*device][]row {
+	rows, _ := h.list()
 	return rows
 }
 
 // check compares the list of devices and the standing alerts with the model.
 func (h *home) check() {
-	rows := h.rows()
+	rows, unwatched := h.list()
 	for _, g := range h.gateways {
 		h.checkGateway(g, rows[g])
 		h.checkAlert(alert{g, gone})
@@ -70,6 +75,7 @@ func (h *home) check() {
 		default:
 			h.checkState(d, listed[0])
 			h.checkValue(d, listed[0])
+			h.checkSleeping(d, listed[0], unwatched)
 		}
 		h.checkAlert(alert{d, gone})
 		h.checkAlert(alert{d, badValue})
@@ -100,7 +106,11 @@ func (h *home) checkState(d *device, r row) {
 		return
 	}
 	hasOwnDate := !d.cutOff() && !d.disabled && d.link != polled && !d.seemsAlive(h.now())
-	if since := d.lastSign(); hasOwnDate && !since.IsZero() && r.Since.Sub(since).Abs() > soon {
+	since := d.lastSign()
+	if !since.IsZero() && d.pingFailed.After(since) {
+		since = d.pingFailed
+	}
+	if hasOwnDate && !since.IsZero() && r.Since.Sub(since).Abs() > soon {
 		h.differ(d, "date", "%s since %s, want %s", r.State, h.date(r.Since), h.date(since))
 	}
 	mayMiss, missed := h.due(d, gone, h.now())
@@ -110,6 +120,16 @@ func (h *home) checkState(d *device, r row) {
 	got := r.Attention != "" && r.Attention != "unstable" // a story may break a connection three times in an hour
 	if got != want && (want || !allowed) {
 		h.differ(d, "attention", "got %q, want some: %t", r.Attention, want)
+	}
+}
+
+// checkSleeping checks that a sleeping detector is named as unwatched, whether or not it has a watch.
+func (h *home) checkSleeping(d *device, r row, unwatched []row) {
+	if !d.asleep || !d.isDetector() || !h.detectors || d.gateway.disabled {
+		return
+	}
+	if !slices.ContainsFunc(unwatched, func(x row) bool { return x.ID == r.ID }) {
+		h.differ(d, "coverage", "got the unwatched detectors %v, want it among them", unwatched)
 	}
 }
 

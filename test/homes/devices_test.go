@@ -126,6 +126,9 @@ func (d *device) availabilityTopic() string {
 }
 
 func (d *device) availabilityPayload() string {
+	if d.asleep {
+		return object{"value": true, "status": "Asleep"}.String()
+	}
 	state := "offline"
 	if d.alive() {
 		state = "online"
@@ -145,6 +148,10 @@ func (d *device) declaration() (topic, payload string) {
 		o["unit_of_meas"] = d.unit()
 	}
 	switch {
+	case d.asleep:
+		status := object{"topic": d.availabilityTopic(), "val_tpl": "{{ 'online' if value_json.value else 'offline' }}"}
+		o["avty"] = []object{{"topic": driverTopic}, status}
+		o["avty_mode"] = "all"
 	case d.link == zwave && d.availability:
 		o["avty"] = []object{{"topic": driverTopic}, {"topic": d.availabilityTopic()}}
 		o["avty_mode"] = "all"

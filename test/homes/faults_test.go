@@ -23,6 +23,8 @@ var (
 	loft       = traits{id: "loft", link: declared, class: smoke, gatewayWill: true}
 	kitchen    = traits{id: "kitchen", link: zwave, class: smoke, retained: true, availability: true}
 	bathroom   = traits{id: "bathroom", link: zwave, class: moisture, retained: true}
+	nursery    = traits{id: "nursery", link: zwave, class: smoke, retained: true, asleep: true}
+	laundry    = traits{id: "laundry", link: zwave, class: moisture, retained: true, availability: true, pinged: true}
 	workshop   = traits{id: "workshop", link: polled, class: smoke, availability: true, periodic: true}
 	greenhouse = traits{id: "greenhouse", link: polled, class: temperature, periodic: true}
 )
@@ -115,6 +117,17 @@ var faults = map[string]story{
 	"dead detector outlasts its gateway": {
 		[]traits{hall, landing},
 		[]event{allDetectors, on(hall.id, die), someHours, on("zigbee", reboot), on("zigbee", die), on("zigbee", comeBack)},
+	},
+	"gateway restarts while a detector is dead": {
+		[]traits{kitchen, laundry},
+		[]event{allDetectors, on(laundry.id, die), someHours, on("zwave", reboot), someHours, on(laundry.id, comeBack)},
+	},
+	"sleeping detector": {
+		[]traits{kitchen, nursery},
+		[]event{
+			allDetectors, on(nursery.id, hazard), on(nursery.id, allClear), {action: restart}, on("zwave", reboot),
+			on(nursery.id, die), overADay,
+		},
 	},
 	"detectors of an absent gateway": {
 		[]traits{hall, workshop, greenhouse},

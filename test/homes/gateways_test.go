@@ -111,7 +111,17 @@ func (h *home) introduce(g *device) {
 	h.announceDriver(g)
 	for _, d := range h.behind(g) {
 		h.declare(d)
+		if d.pinged && !d.alive() {
+			h.pingInVain(d)
+		}
 		h.announce(d)
 	}
 	h.repeatCache(g)
+}
+
+// pingInVain calls a dead node available for as long as its gateway waits for an answer.
+func (h *home) pingInVain(d *device) {
+	h.clients[d].publish(d.availabilityTopic(), "online", true)
+	h.passSeconds(27)
+	d.pingFailed = h.now()
 }

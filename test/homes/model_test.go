@@ -51,6 +51,8 @@ type device struct {
 	lapsed   bool      // its off_delay has ended the hazard that it has last reported
 	changed  time.Time // when its sensor was replaced, or moved to another topic
 
+	pingFailed time.Time // when its gateway last found it dead after a start
+
 	gateway *device   // nil if it connects itself
 	enabled time.Time // when this gateway's user was last enabled
 	stalled bool      // this gateway counts as dead, but is connected

@@ -54,6 +54,8 @@ type traits struct {
 	gatewayWill         bool // it declares its gateway's will as its availability
 	expires             bool // it declares expire_after
 	offDelay            bool // it declares off_delay, and never reports the end of a hazard
+	asleep              bool // a Z-Wave node on a battery: it has a status of its own, which stays "Asleep" when it dies
+	pinged              bool // a Z-Wave node that its gateway calls available at each start, until a ping has failed
 }
 
 func (t traits) isDetector() bool { return t.class == smoke || t.class == moisture }
@@ -66,7 +68,7 @@ func (t traits) usesDiscovery() bool {
 	return t.link == node || (t.behindGateway() && t.link != zigbee)
 }
 
-// borrowsAvailability reports whether the device's only availability is that of its gateway.
+// borrowsAvailability reports whether only the availability of its gateway can make the device unavailable.
 func (t traits) borrowsAvailability() bool {
 	return !t.availability && (t.gatewayWill || t.link == zwave)
 }

@@ -62,7 +62,7 @@ func (h *home) sendState(d *device) {
 
 // announce lets a gateway say whether the device is available.
 func (h *home) announce(d *device) {
-	if d.behindGateway() && d.availability {
+	if d.behindGateway() && (d.availability || d.asleep) {
 		h.clients[d].publish(d.availabilityTopic(), d.availabilityPayload(), true)
 	}
 }
@@ -85,7 +85,7 @@ func (h *home) declare(d *device) {
 
 func (h *home) clearTopics(d *device) {
 	h.clients[d].publish(d.stateTopic(), "", true)
-	if d.availability {
+	if d.availability || d.asleep {
 		h.clients[d].publish(d.availabilityTopic(), "", true)
 	}
 }
