@@ -422,10 +422,15 @@ func TestASleepingZWaveDetectorIsNamedAsUnwatched(t *testing.T) {
 			h.send("zwave", "zwave/"+name, "OFF")
 			setStatus(name, status)
 		}
+		expiring := strings.Replace(fmt.Sprintf(config, "porch"), "{", `{"expire_after": 90000, `, 1)
+		h.send("zwave", "homeassistant/binary_sensor/porch/config", expiring)
+		h.send("zwave", "zwave/porch", "OFF")
+		setStatus("porch", "Asleep")
 		h.pass(2)
 		h.askForAll()
 		h.expectCoverage("offered [], unwatched [hall shed]")
 		h.expectWatch("attic", time.Hour)
+		h.expectWatch("porch", time.Hour)
 		if got := h.detail("hall").Alert; got != nil {
 			h.t.Errorf("got the watch %+v, want none on a sleeping detector", got)
 		}

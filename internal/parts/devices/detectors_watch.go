@@ -126,9 +126,10 @@ func (a *API) reportsDeath(r *roster, e *entry) bool {
 var sleepingStatus = regexp.MustCompile(`"status": ?"(Asleep|Awake)"`)
 
 // isSleepingNode reports whether the retained availability of a device is that of a Z-Wave node that sleeps. Its
-// gateway never reports such a node as dead, so no watch on it can fail.
+// gateway never reports such a node as dead, so no watch on it can fail. A node whose values expire does not count,
+// because its watch fails when they do.
 func (a *API) isSleepingNode(r *roster, e *entry) bool {
-	if e.declared() == nil {
+	if e.declared() == nil || e.declared().expiry > 0 {
 		return false
 	}
 	for _, x := range e.declared().entities {

@@ -7,6 +7,7 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/base/reading"
+	"github.com/myelin-mqtt/myelin/internal/monitor"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
 	"github.com/myelin-mqtt/myelin/internal/observe/declared"
 	"github.com/myelin-mqtt/myelin/internal/parts/devices/zigbee"
@@ -166,9 +167,10 @@ func (a *API) ownTopics(r *roster, some []*entry, heardOn string) (topics []stri
 			topics = append(topics, e.details.topic+zigbee.AvailabilitySuffix)
 		}
 	}
+	rules := a.storedRules()
 	for i, found := range a.values.FindValues(wanted...) {
 		for _, v := range found.Values {
-			if !some[i].isApp() || a.mustBeCleared(&v) {
+			if !some[i].isApp() || a.mustBeCleared(&v, rules) {
 				topics = append(topics, v.Topic)
 			}
 		}
@@ -189,10 +191,15 @@ func (e *entry) isApp() bool {
 	return e.source == fromUser && (e.user.Kind == "app" || e.user.Kind == "home-assistant")
 }
 
-// mustBeCleared reports whether a value of an app is retained, or would keep raising an alert. The app's other topics
+// mustBeCleared reports whether a value of an app is retained, or could keep raising an alert. The app's other topics
 // are left alone: they may carry commands, and a receiver may act on an empty message.
-func (a *API) mustBeCleared(v *current.Value) bool {
-	return !v.AlarmSince.IsZero() || v.IsLowBattery(true) || a.values.Broker().RetainedLevel(v.Topic).Message != nil
+func (a *API) mustBeCleared(v *current.Value, rules []monitor.StoredProbe) bool {
+	series := newSeries(v)
+	if series.Alarm || series.mayBeLow {
+		return true
+	}
+	outlastsApp := func(p monitor.StoredProbe) bool { return p.Device == "" && covers(p, series) }
+	return slices.ContainsFunc(rules, outlastsApp) || a.values.Broker().RetainedLevel(v.Topic).Message != nil
 }
 
 func clearCommand(topic string) string {

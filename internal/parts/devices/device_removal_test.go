@@ -9,6 +9,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/access/identity"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
+	monitorpart "github.com/myelin-mqtt/myelin/internal/parts/monitor"
 )
 
 func TestRemovalShowsNoControlCharacters(t *testing.T) {
@@ -72,13 +73,19 @@ func TestRemovingAnAppSendsNothingToItsCommandTopics(t *testing.T) {
 				h.publish(c, "script/mode", "3", true)
 				unretained := map[string]string{
 					"garage/door/trigger": "1", "script/kitchen": `{"smoke":true}`, "script/remote": `{"battery":4}`,
+					"sensors/freezer": "31",
 				}
 				now := time.Now().UnixMilli()
 				for name, payload := range unretained { // as the history would pass them on
 					h.api.values.Offer(current.Message{Topic: name, Client: "script", Payload: []byte(payload), Millis: now})
 				}
+				_, err := h.api.monitor.StoreProbe(h.t.Context(), false, func() (monitorpart.ProbeParams, error) {
+					return monitorpart.ProbeParams{Name: "heat", Kind: "value", Subscribe: "sensors/+", Above: "30"}, nil
+				})
+				h.check(err)
 				h.pass(1)
-				h.expectRemoval("user:script", clearCommand("script/mode"), clearCommand("script/kitchen"), clearCommand("script/remote"))
+				cleared := []string{"script/mode", "script/kitchen", "script/remote", "sensors/freezer"}
+				h.expectRemoval("user:script", each(cleared, clearCommand)...)
 				got := h.removalCommands("user:script")
 				if slices.Contains(got, clearCommand("garage/door/trigger")) != clearsAll {
 					t.Errorf("got the commands %q, want one for the garage door: %t", got, clearsAll)

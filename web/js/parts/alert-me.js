@@ -142,7 +142,8 @@ const noAlertFor = (detectors, page) => [
 const adviceForSleeping = (page) => [
   'Z-Wave never reports a sleeping detector as dead. To be alerted, ',
   h('a', { href: page.link('add-probe') }, 'add a probe'),
-  ' of the kind “Devices publish on time” for the detector’s topic ',
-  h('code', 'lastActive'),
-  ', and allow more time than its wake-up interval. The detector stays on this list.',
+  ' of the kind “Devices publish on time” for the topic of its last activity, such as ',
+  h('code', 'zwave/hall/lastActive'),
+  '. Allow more time than its wake-up interval, but less than the time between restarts of the gateway. ',
+  'The detector stays on this list.',
 ]
