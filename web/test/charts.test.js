@@ -34,6 +34,20 @@ test('the chart of a new device', async (t) => {
   await looksRight(page, 'chart-new-device')
 })
 
+test('the line of an outdated value ends at its last point', async (t) => {
+  const program = await Program.start(undefined, ['--history-topics', '#'])
+  const page = await visit(t, program)
+  const freezer = await connect(program.mqtt, 'freezer')
+  t.after(() => freezer.end())
+  freezer.publish('freezer/state', '{"temperature":-18}')
+  await openView(page, 'device', 'name=freezer')
+  await showsAll(page, '-18')
+  freezer.publish('freezer/state', '{"temperature":null}')
+  await showsAll(page, '(outdated)')
+  const [{ lines }] = await dataOf(page, '.value m-lines')
+  assert.equal(lines[0].until, lines[0].points.at(-1).at)
+})
+
 test('the first results of probes', async (t) => {
   const hook = createServer((_, answer) => answer.end())
   const [port, closed] = [await freePort(), await freePort()]

@@ -135,3 +135,47 @@ test('labels and words', async (t) => {
     assert.match(await program.ctl('device', 'timeline', 'Porch'), /contact +false \(open\)/)
   })
 })
+
+test('a label keeps what tells a value from the others', async (t) => {
+  const program = await Program.init('tcp')
+  const page = await visit(t, program)
+  const ask = asker(page)
+  /** @param {string} user */
+  async function add(user) {
+    const { password } = await ask('/access/users', 'POST', { user, kind: 'app', plain: true })
+    const client = await connect(program.mqtt, user, { user, password })
+    t.after(() => client.socket.destroy())
+    return client
+  }
+  const cellar = await add('cellar')
+  for (const [i, [component, name, kind, state]] of [
+    ['sensor', 'Status', 'enum', 'error'],
+    ['sensor', 'Level', 'distance', '12'],
+    ['binary_sensor', 'Under the washer', 'moisture', 'ON'],
+    ['binary_sensor', 'Under the sink', 'moisture', 'OFF'],
+  ].entries()) {
+    const device = { identifiers: ['cellar'], name: 'cellar' }
+    const config = { name, device_class: kind, state_topic: `cellar/${i}`, unique_id: `cellar-${i}`, device }
+    cellar.publish(`homeassistant/${component}/cellar-${i}/config`, JSON.stringify(config), true)
+    cellar.publish(`cellar/${i}`, state, true)
+  }
+  const solar = await add('solar')
+  solar.publish('house/now', JSON.stringify({ solar_power: 3200, power: 450 }))
+
+  await t.test('a device class does not replace an unrelated name', async () => {
+    await openView(page, 'device', 'name=cellar&values=all')
+    await showsAll(page, 'Status error', 'Level 12')
+    assert.doesNotMatch(await textOf(page), /Enum|Distance/)
+  })
+
+  await t.test('an alarm names its sensor', async () => {
+    await ask('/monitor/stored-probes/device', 'POST', { all: 'detectors', interval: '1s' })
+    await openView(page, 'alerts')
+    await showsAll(page, 'Leak detected (Under the washer)')
+  })
+
+  await t.test('equal labels fall back to their names', async () => {
+    await openView(page, 'devices')
+    await showsAll(page, 'Power 450', 'solar_power 3200')
+  })
+})

@@ -67,7 +67,10 @@ var (
 )
 
 // fillerWords say nothing about a value that its device class does not say.
-var fillerWords = strings.Fields("air alarm co level sensor simple state status value")
+var fillerWords = strings.Fields("air alarm sensor simple state status value")
+
+// fillerOfClass has the words that say nothing in one device class only. The level of a tank is not just a distance.
+var fillerOfClass = map[string]string{"battery": "level", "carbon_monoxide": "co"}
 
 // ReadableName returns the label of a value, without the name of its device. The device class, which may be "",
 // replaces a name that adds nothing to it, or that only appends a few letters to the name of the device.
@@ -78,9 +81,11 @@ func ReadableName(device, name, class string) string {
 		isAbbreviation = len(name) <= 3 && strings.Trim(name, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") == ""
 	}
 	addsToClass := slices.ContainsFunc(strings.Fields(strings.ToLower(separators.Replace(name))), func(word string) bool {
-		return !slices.Contains(fillerWords, word) && !slices.Contains(strings.Split(class, "_"), word)
+		isFiller := slices.Contains(fillerWords, word) || word == fillerOfClass[class]
+		return !isFiller && !slices.Contains(strings.Split(class, "_"), word)
 	})
-	if class != "" && (isAbbreviation || !addsToClass) {
+	classNamesValue := class != "" && class != "enum" // enum is only a type
+	if classNamesValue && (isAbbreviation || !addsToClass) {
 		name = class
 	}
 	name = cmp.Or(plainWords[strings.ToLower(name)], name)

@@ -65,10 +65,17 @@ func (m Match) Readable() string {
 	switch {
 	case m.Until.IsZero() && m.Hazard() != "":
 		hazard := reading.ReadableName("", strings.TrimPrefix(m.Hazard(), "a "), "")
+		text := hazard + " detected"
 		if strings.Contains(m.Words, " has been ") { // the value is good again
-			return hazard + " was detected"
+			text = hazard + " was detected"
 		}
-		return hazard + " detected"
+		// A declared value has no class here if its device has several of that class, so only its name tells them apart.
+		if parts != nil && m.Key != "" && m.class == "" {
+			if label := reading.ReadableName(m.Device, parts[2], ""); label != hazard {
+				text += " (" + label + ")"
+			}
+		}
+		return text
 	case parts == nil || slices.Contains(endsWithoutRecovery, m.Words):
 		return m.Words
 	}

@@ -3,6 +3,8 @@ package probe
 import (
 	"testing"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/reading"
 )
 
 func TestAMatchIsReadable(t *testing.T) {
@@ -24,5 +26,17 @@ func TestAMatchIsReadable(t *testing.T) {
 		if got := m.Readable(); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
+	}
+}
+
+func TestAnAlarmNamesItsSensorIfItsDeviceHasSeveral(t *testing.T) {
+	key := reading.DeclaredField("water_leak", "sink")
+	m := Match{Device: "Cellar", Key: key, Value: "on", Words: "Under the sink is on, which means a leak"}
+	if got, want := m.Readable(), "Leak detected (Under the sink)"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	m.class = "water_leak" // it is the only one
+	if got, want := m.Readable(), "Leak detected"; got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -72,6 +72,29 @@ func distinguish(all []DeviceSeries) {
 	}
 }
 
+// distinguishLabels shows the names of series that have the same label, unless their units tell them apart. If the
+// label is the name of just one of them, that one keeps it.
+func distinguishLabels(all []DeviceSeries) {
+	for _, same := range groupsWithSame(all, func(s *DeviceSeries) string { return s.Label }) {
+		units := map[string]bool{}
+		var owners []*DeviceSeries
+		for _, s := range same {
+			units[s.Unit] = true
+			if strings.EqualFold(s.Name, s.Label) {
+				owners = append(owners, s)
+			}
+		}
+		if len(units) == len(same) && !units[""] {
+			continue
+		}
+		for _, s := range same {
+			if len(owners) != 1 || s != owners[0] {
+				s.Label = s.Name
+			}
+		}
+	}
+}
+
 // place tells the series from others on its topic.
 func (s *DeviceSeries) place() string {
 	if s.entity != nil {
@@ -81,12 +104,18 @@ func (s *DeviceSeries) place() string {
 }
 
 // namesakes returns the groups of series that share a name.
-func namesakes(all []DeviceSeries) (groups [][]*DeviceSeries) {
-	byName := map[string][]*DeviceSeries{}
-	for i, s := range all {
-		byName[s.Name] = append(byName[s.Name], &all[i])
+func namesakes(all []DeviceSeries) [][]*DeviceSeries {
+	return groupsWithSame(all, func(s *DeviceSeries) string { return s.Name })
+}
+
+// groupsWithSame returns the groups of series that share a key.
+func groupsWithSame(all []DeviceSeries, keyOf func(*DeviceSeries) string) (groups [][]*DeviceSeries) {
+	byKey := map[string][]*DeviceSeries{}
+	for i := range all {
+		key := keyOf(&all[i])
+		byKey[key] = append(byKey[key], &all[i])
 	}
-	for _, group := range byName {
+	for _, group := range byKey {
 		if len(group) > 1 {
 			groups = append(groups, group)
 		}

@@ -107,6 +107,7 @@ func (e *entry) ranked(all []DeviceSeries) []DeviceSeries {
 		}
 		all[i].Label = reading.ReadableName(e.name, s.Name, class)
 	}
+	distinguishLabels(all)
 	slices.SortFunc(all, func(a, b DeviceSeries) int {
 		if a.rank == b.rank && a.superseded != b.superseded {
 			if a.superseded {

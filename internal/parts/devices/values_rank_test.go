@@ -192,3 +192,18 @@ func TestUnitsOfLight(t *testing.T) {
 	showsInList(t, nil, "Illuminance 30807", `tele/a/SENSOR {"hall":{"Illuminance":30807,"LinkQuality":71}}`)
 	showsInList(t, nil, "power 12W, energy 6000Wmin", "shellies/a/light/0/power 12", "shellies/a/light/0/energy 6000")
 }
+
+func TestEqualLabelsGiveWayToNames(t *testing.T) {
+	for message, want := range map[string]string{
+		`hall {"battery":8,"battery_low":false}`:                   "Battery, battery_low",
+		`hall {"battery_low":false}`:                               "Battery",
+		`meter {"Power":1,"power":2}`:                              "Power, power",
+		`sink {"flood":false,"water_leak":false}`:                  "flood, water_leak",
+		`shelly/status/temperature:0 {"id":0,"tC":21.5,"tF":70.7}`: "Temperature, Temperature, Id",
+	} {
+		labels := each(valuesOf(nil, message), func(s DeviceSeries) string { return s.Label })
+		if got := strings.Join(labels, ", "); got != want {
+			t.Errorf("%s: got %q, want %q", message, got, want)
+		}
+	}
+}

@@ -91,7 +91,7 @@ function charts(it, timeline, page) {
         (points.length > 0 || changes.length > 0) &&
         h('m-lines', {
           ariaLabel: `${name(label, 40)} over time${numeric ? '. Use the arrow keys to read values.' : ''}`,
-          data: { ...axis, lines: linesOf(points, gaps), marks: changes },
+          data: { ...axis, lines: linesOf(points, gaps, isOutdated(series)), marks: changes },
         }),
       ruleButton(it, series, page),
       rawForm(series),
@@ -148,22 +148,27 @@ function rawForm(it) {
   return h('code.raw.soft.name', name(it.name), !isShown && ` = ${oneLine(it.value, 100)}`)
 }
 
+/** @param {Value} it */
+const isOutdated = (it) => it.meaning?.endsWith('(outdated)')
+
 /**
  * Starts a new line each time the device went offline. Silence alone does not, because many devices report only changes.
- * A line holds its last value until the device goes offline.
+ * A line holds its last value until the device goes offline, unless that value is outdated.
  *
  * @param {number[][]} points time and value
  * @param {{ from: number, to?: number }[]} gaps in order
+ * @param {boolean} [outdated] the last value has expired, or its sensor has failed
  */
-export function linesOf(points, gaps) {
+export function linesOf(points, gaps, outdated) {
   const groups = Map.groupBy(points, ([at]) => gaps.findLastIndex((gap) => gap.from < at))
   return [...groups].map(([gap, group]) => {
     const [last] = group[group.length - 1]
     const cameWhileOffline = last < (gaps[gap]?.to ?? 0)
+    const end = gaps[gap + 1]?.from ?? (outdated ? last : undefined)
     return {
       points: group.map(([at, value]) => ({ at, value, low: value, high: value })),
       color: 'data',
-      until: cameWhileOffline ? last : gaps[gap + 1]?.from,
+      until: cameWhileOffline ? last : end,
     }
   })
 }
