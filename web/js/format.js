@@ -113,6 +113,14 @@ export function name(text, most = 200) {
   return letters.length > most ? `${letters.slice(0, most).join('')}…` : visible
 }
 
+/** Like `name`, but leaves out the middle, because names often differ only at the end. @param {string} text @param {number} most */
+export function shortName(text, most) {
+  const letters = [...name(text, 1000)]
+  const start = Math.floor(most * 0.42)
+  if (letters.length > most) letters.splice(start, letters.length - most + 1, '…')
+  return letters.join('')
+}
+
 /** A text without the colour codes of a terminal, which ESPHome puts into its log. @param {string} text */
 // eslint-disable-next-line no-control-regex
 export const withoutColors = (text) => text.replace(/\x1b\[[\d;]*m/g, '')

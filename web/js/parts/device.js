@@ -1,6 +1,6 @@
 // Displays a device's state, for its row in a list and for its own page.
 import { h, svg } from '../dom.js'
-import { age, count, name, percent, secondsSince } from '../format.js'
+import { age, count, name, percent, secondsSince, shortName } from '../format.js'
 import { state } from './state.js'
 import { ago } from './time.js'
 
@@ -68,9 +68,16 @@ export function longState(it, now) {
   return state(shapeOf(it), it.probably_asleep ? `${text}, probably asleep` : text)
 }
 
+/** The remark that ends the meaning of a value, such as " (outdated)", or ''. @param {Value} it */
+export const remarkOf = ({ meaning = '' }) => / \((outdated|last known)\)$/.exec(meaning)?.[0] ?? ''
+
+/** A value with its remark. @param {Value} it */
+export const valueText = (it) => bareValue(it) + remarkOf(it)
+
 /** A value with its unit, or the word that it stands for. @param {Value} it */
-export function valueText({ value = '', meaning, unit }) {
-  const text = name(meaning ?? [value, unit].filter(Boolean).join(' '), 40)
+export function bareValue(it) {
+  const { value = '', meaning, unit } = it
+  const text = name(meaning?.replace(remarkOf(it), '') ?? [value, unit].filter(Boolean).join(' '), 40)
   if (!meaning && !/^(on|off)$/i.test(text)) return text
   return text.replace(/^[a-z]+/i, (word) =>
     word === 'ok' ? 'OK' : word[0].toUpperCase() + word.slice(1).toLowerCase(),
@@ -93,8 +100,11 @@ const uninterpreted = /\p{Cc}|^\{|^\d{9,}(\.\d+)?:/u
 /** @param {Value} it */
 export const isReading = (it) => !it.raw && !uninterpreted.test(it.value)
 
-/** Whether a value is a reading that says more than the state of its device. @param {Value} it */
-export const isInformative = (it) => isReading(it) && !/^(online|offline)$/i.test(it.value)
+/** The readings that say more than a device's state. "Offline" does so while the device is online. @param {Row} it */
+export function informativeValues(it) {
+  const ownState = isOnline(it) ? /^online$/i : /^(online|offline)$/i
+  return (it.latest ?? []).filter((value) => isReading(value) && !ownState.test(value.value))
+}
 
 /** Whether a list must show the age of a value. @param {Value} it @param {Date} now */
 export const isOld = (it, now) => secondsSince(it.at, now) >= 3600
@@ -181,7 +191,4 @@ export function fibre(line, alert) {
 }
 
 /** Leaves out the middle of a long label, because its beginning names the sensor and its end the quantity. @param {string} label */
-export function shortLabel(label) {
-  const letters = [...name(label)]
-  return (letters.length > 34 ? [...letters.slice(0, 14), '…', ...letters.slice(-19)] : letters).join('')
-}
+export const shortLabel = (label) => shortName(label, 34)

@@ -1,6 +1,7 @@
 // A Sankey diagram of publishers, topics and subscribers. The width of a band is proportional to its traffic.
 import { h, svg } from '../dom.js'
-import { brief, bytes, name, plural, rate } from '../format.js'
+import { brief, bytes, name, plural, rate, shortName } from '../format.js'
+import { fitted } from './fitted.js'
 import { shape } from './state.js'
 
 /** @import { Answer } from '../api.js' */
@@ -173,7 +174,7 @@ function node(box, options) {
       focus: () => options.trace(id),
       blur: () => options.trace(undefined),
     },
-    h('code.name', name(options.label(box.column, box), 80)),
+    h('code.name', fitted(name(options.label(box.column, box)))),
     h('small', about(box.column, box, options)),
     loss(box.column, box),
   )
@@ -236,7 +237,7 @@ function list(flows, options) {
             to ? 'a.mono.name' : 'span.mono.name',
             { key: row.name, href: to?.href, class: row.lost > 0 ? 'fail' : '' },
             row.lost > 0 && shape('failing'),
-            name(options.label(column, row), 80),
+            shortName(options.label(column, row), 80),
           )
         }),
         found.length > 4 && h('small.soft', `and ${found.length - 4} more`),

@@ -1,7 +1,7 @@
 // Shows when a probe last heard from a device.
 import { address } from '../api.js'
 import { h } from '../dom.js'
-import { age, name } from '../format.js'
+import { age, shortName } from '../format.js'
 import { change } from './access.js'
 import { linkButton } from './controls.js'
 import { dialog } from './dialog.js'
@@ -41,7 +41,7 @@ export const forgetButton = ({ device, state, probe, topic }, page) =>
   page.may('operate') &&
   linkButton('Forget', () =>
     dialog({
-      title: `Forget ${name(device, 60)}?`,
+      title: `Forget ${shortName(device, 60)}?`,
       action: 'Forget',
       content: () => h('p', 'The probe will stop reporting this device until it is seen again.'),
       run: () =>

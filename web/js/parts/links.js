@@ -1,12 +1,17 @@
 import { h } from '../dom.js'
-import { name } from '../format.js'
+import { name, shortName } from '../format.js'
+import { fitted } from './fitted.js'
 import { probeTitle, watchedBy } from './probe-name.js'
 
 /** @import { Page } from '../view.js' */
 
 /** @param {Page} page @param {string} probe @param {number} [most] characters of the name that are shown */
-export const probeLink = (page, probe, most) =>
-  h('a.name', { href: page.link('probe', { probe }) }, probeTitle(probe, most))
+export const probeLink = (page, probe, most = 256) =>
+  h('a.name', { href: page.link('probe', { probe }) }, shortName(probeTitle(probe), most))
+
+/** A link to a probe that stays on one line. @param {Page} page @param {string} probe */
+export const fittedProbeLink = (page, probe) =>
+  h('a.name', { href: page.link('probe', { probe }) }, fitted(probeTitle(probe)))
 
 /** The first breadcrumb above a probe. @param {Page} page @returns {[string, string]} */
 export const toProbes = (page) =>

@@ -1,7 +1,7 @@
 // Shows the devices that match a rule on a value.
 import { address } from '../api.js'
 import { h } from '../dom.js'
-import { count, name } from '../format.js'
+import { count, name, shortName } from '../format.js'
 import { change, remove } from './access.js'
 import { linkButton } from './controls.js'
 import { dialog } from './dialog.js'
@@ -49,7 +49,7 @@ export const forgetMatch = (probe, device, page) =>
   page.may('operate') &&
   linkButton('Forget…', () =>
     dialog({
-      title: `Forget the alert for ${name(device, 60)}?`,
+      title: `Forget the alert for ${shortName(device, 60)}?`,
       action: 'Forget',
       content: () =>
         h(

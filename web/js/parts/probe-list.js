@@ -6,7 +6,7 @@ import { h } from '../dom.js'
 import { clock, ms, name, percent, plural } from '../format.js'
 import { button } from './controls.js'
 import { tabHead } from './head.js'
-import { probeLink } from './links.js'
+import { fittedProbeLink } from './links.js'
 import { isBell, isBuiltIn, isRule, onlyListens, probeTitle } from './probe-name.js'
 import { ask, every } from './question.js'
 import { mark, stateOf } from './state.js'
@@ -187,7 +187,7 @@ const row = (probe, span, page) =>
     { key: probe.name, class: probe.state },
     [
       mark(probe.places.every((place) => place.maintained) ? 'maintenance' : stateOf(probe.state)),
-      probeLink(page, probe.name),
+      fittedProbeLink(page, probe.name),
       !isBuiltIn(probe.name) && h('small', probe.places[0].kind),
     ],
     cells([probe], probeTitle(probe.name), span),

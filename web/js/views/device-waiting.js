@@ -1,7 +1,7 @@
 // The messages that wait for a device, and the subscriptions that make them wait.
 import { address } from '../api.js'
 import { h } from '../dom.js'
-import { count, name, plural, span } from '../format.js'
+import { count, name, plural, shortName, span } from '../format.js'
 import { change } from '../parts/access.js'
 import { field, linkButton } from '../parts/controls.js'
 import { dialog } from '../parts/dialog.js'
@@ -77,7 +77,7 @@ function addTopic(it, page) {
   const [client] = it.clients
   const text = { required: true, autocomplete: 'off', autocapitalize: 'none', spellcheck: false }
   dialog({
-    title: `Add a topic for ${name(it.name, 60)}`,
+    title: `Add a topic for ${shortName(it.name, 60)}`,
     action: 'Add',
     content: () => [
       h(

@@ -1,7 +1,7 @@
 // The page of one device. It has no tabs, so that causes stand beside their effects.
 import { get, ifExists, later } from '../api.js'
 import { h } from '../dom.js'
-import { asSentence, count, name, plural } from '../format.js'
+import { asSentence, count, name, plural, shortName } from '../format.js'
 import { allowButton, deniedTopics } from '../parts/allow.js'
 import { arrival, arrivalNeeds } from '../parts/arrival.js'
 import { faultNotes, faultQueries } from '../parts/broker-faults.js'
@@ -116,7 +116,12 @@ function listed(it, user, found, answers, page) {
     path: [
       toList(page),
       ...(it.parent
-        ? [/** @type {[string, string]} */ ([name(it.parent_name ?? '', 60), deviceAddress(page, it.parent)])]
+        ? [
+            /** @type {[string, string]} */ ([
+              shortName(it.parent_name ?? '', 60),
+              deviceAddress(page, it.parent),
+            ]),
+          ]
         : []),
     ],
     lead: lead(it, page),

@@ -2,22 +2,23 @@
 import { address, get, later } from '../api.js'
 import { spanSince } from '../charts/timeline.js'
 import { h, svg } from '../dom.js'
-import { asSentence, count, name, plural, span } from '../format.js'
+import { asSentence, count, name, plural, shortName, span } from '../format.js'
 import { faultNotes, faultQueries, openListeners } from '../parts/broker-faults.js'
 import { button, linkButton, onSubmit, select } from '../parts/controls.js'
 import {
   fibre,
   host,
+  informativeValues,
   isCritical,
   isOnline,
-  isInformative,
   knownSince,
   shortState,
   valueList,
 } from '../parts/device.js'
+import { fitted } from '../parts/fitted.js'
 import { forgetButton } from '../parts/heard.js'
 import { head } from '../parts/head.js'
-import { deviceAddress, deviceLink, probeLink } from '../parts/links.js'
+import { deviceAddress, deviceLink, fittedProbeLink } from '../parts/links.js'
 import { ask, every } from '../parts/question.js'
 import { searchField } from '../parts/search.js'
 import { column, table, tableRow } from '../parts/table.js'
@@ -176,7 +177,7 @@ const first = (listeners, page) =>
 /** Counts the devices that are only heard apart, as Now does. @param {List['counts']} counts */
 const onlineCount = ({ online, heard = 0 }) => [
   count(online - heard),
-  heard > 0 && h('span.also-heard', ` + ${count(heard)} heard`),
+  heard > 0 && ` + ${count(heard)} heard`,
 ]
 
 /** @param {List} list @param {Page} page */
@@ -251,7 +252,7 @@ function orderChoice(page) {
 function only({ items }, page) {
   const { parent, probe, role, from, to } = selection(page.at)
   /** @param {string} text */
-  const named = (text) => h('b.name', name(text, 60))
+  const named = (text) => h('b.name', shortName(text, 60))
   const timed = from && to && Date.parse(from) && Date.parse(to)
   const all = [
     parent && [' behind ', named(items[0]?.parent_name ?? parent)],
@@ -365,12 +366,14 @@ const bell = svg(
 
 /** A short description to show beside a device's name. @param {Row} it @param {boolean} nested @param {Page} page */
 function about(it, nested, page) {
-  if (it.group) return `shared by ${plural(it.children ?? 0, 'client')}`
-  if (it.children) return [it.kind_title, plural(it.children, 'device')].filter(Boolean).join(', ')
-  if (it.model) return name(it.model, 60)
-  if (it.parent_name) return nested ? '' : name(it.parent_name, 40)
-  if (it.type === 'heard') return it.probe && ['heard by ', probeLink(page, it.probe, 40)]
-  return name(it.kind_title ?? it.role ?? (it.user !== it.name && it.user ? it.user : host(it.address)), 40)
+  /** @param {string} text */
+  const note = (text) => fitted(name(text))
+  if (it.group) return note(`shared by ${plural(it.children ?? 0, 'client')}`)
+  if (it.children) return note([it.kind_title, plural(it.children, 'device')].filter(Boolean).join(', '))
+  if (it.model) return note(it.model)
+  if (it.parent_name) return nested ? '' : note(it.parent_name)
+  if (it.type === 'heard') return it.probe && ['heard by ', fittedProbeLink(page, it.probe)]
+  return note(it.kind_title ?? it.role ?? (it.user !== it.name && it.user ? it.user : host(it.address)))
 }
 
 /** @param {Row} it @param {Row | undefined} more the same with its values @param {Page} page */
@@ -384,7 +387,7 @@ function latest(it, more, page) {
   const none =
     it.state === 'never' || (!it.messages && (more.day ? it.state !== 'offline' : it.state === 'refused'))
   if (!more.latest) return none && h('span.soft', 'No messages yet')
-  return valueList(more.latest.filter(isInformative), page.now)
+  return valueList(informativeValues({ ...it, latest: more.latest }), page.now)
 }
 
 /** @param {Row} it @param {Page} page */
@@ -451,7 +454,7 @@ function fileUsers({ counts }, page) {
           h(
             'li',
             { key: it.name },
-            h('a.name', { href: deviceAddress(page, `user:${it.name}`) }, name(it.name, 64)),
+            h('a.name', { href: deviceAddress(page, `user:${it.name}`) }, shortName(it.name, 64)),
             ' ',
             h('small.soft.name', name(it.roles?.join(', ') ?? '', 200)),
           ),

@@ -1,7 +1,7 @@
 // The row of a concern: what is wrong, why, who was notified, and what can be done.
 import { dismiss } from '../concerns.js'
 import { h } from '../dom.js'
-import { count, name, plural, secondsSince, span } from '../format.js'
+import { count, name, plural, secondsSince, shortName, span } from '../format.js'
 import { faultText } from '../parts/broker-faults.js'
 import { linkButton } from '../parts/controls.js'
 import { deviceLink, probeLink, watchLink } from '../parts/links.js'
@@ -136,11 +136,11 @@ function noticed({ problems, cause }, bells, page) {
 const showDevices = (page, params) => h('a', { href: page.link('devices', params) }, 'Show devices')
 
 /** @param {string} text */
-const named = (text) => h('span.name', name(text, 60))
+const named = (text) => h('span.name', shortName(text, 60))
 
 /** "a, b and 3 more". @param {string[]} names @param {number} all */
 export function some(names, all) {
-  const shown = names.slice(0, 3).map((it) => name(it, 80))
+  const shown = names.slice(0, 3).map((it) => shortName(it, 80))
   const rest = all > shown.length ? [`${count(all - shown.length)} more`] : []
   return h('span.name', new Intl.ListFormat('en-GB').format([...shown, ...rest]))
 }
@@ -323,7 +323,7 @@ function refused(all, devices, page) {
  */
 function nameWithHost(it) {
   const who = it.user ?? it.client_id
-  return who ? `${name(who, 30)} at ${it.host}` : it.host
+  return who ? `${shortName(who, 30)} at ${it.host}` : it.host
 }
 
 /** @param {Stranger} it */

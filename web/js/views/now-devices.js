@@ -4,14 +4,16 @@ import { h } from '../dom.js'
 import { age, count, name, secondsSince } from '../format.js'
 import {
   alarmText,
+  bareValue,
+  informativeValues,
   isCritical,
   isOld,
   isOnline,
-  isInformative,
+  remarkOf,
   shortLabel,
-  valueText,
   wordOf,
 } from '../parts/device.js'
+import { fitted } from '../parts/fitted.js'
 import { deviceAddress, deviceLink, deviceName } from '../parts/links.js'
 import { shape, state } from '../parts/state.js'
 import { column, plainTable, table, tableRow } from '../parts/table.js'
@@ -207,7 +209,7 @@ function duration(it, now) {
 }
 
 /** @param {Row} it */
-const firstValue = (it) => it.latest?.find(isInformative)
+const firstValue = (it) => informativeValues(it).at(0)
 
 /**
  * Of the devices that are not online, only those that are expected back keep their value: a dead detector must not
@@ -225,7 +227,7 @@ function nameWithState(it, page, value) {
     'a',
     { href: deviceAddress(page, it.id), class: `is-${mark}`, title: name(it.name) },
     shape(mark),
-    h('span.name', deviceName(it)),
+    h('span.name', value ? fitted(deviceName(it)) : deviceName(it)),
     value,
     h('span.unseen', presence(it, page.now).words, it.attention && ', needs attention'),
   )
@@ -236,7 +238,7 @@ function cell(it, page) {
   const value = firstValue(it)
   if (!value) return undefined
   const isDated = !isOnline(it) || isOld(value, page.now)
-  const when = isDated && [' ', h('small.soft', ago(value.at, page.now))]
+  const when = isDated && h('small.soft', ' ', ago(value.at, page.now))
   return h('li', { key: it.id }, nameWithState(it, page, h('span.value', reading(value, it.name, when))))
 }
 
@@ -244,9 +246,10 @@ function cell(it, page) {
 function reading(it, device, when) {
   if (it.alarm) return [h('b.fail.name', alarmText(it)), when]
   return [
-    h('b.name', { class: it.low ? 'warn' : '' }, valueText(it)),
+    h('b.name', { class: it.low ? 'warn' : '' }, bareValue(it)),
+    remarkOf(it) && h('small', remarkOf(it)),
     when,
-    addsSomething(it, device) && [when ? ' · ' : ' ', h('small.soft.name', shortLabel(it.label))],
+    addsSomething(it, device) && h('small.soft.name', when ? ' · ' : ' ', shortLabel(it.label)),
   ]
 }
 

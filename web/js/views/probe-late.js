@@ -2,7 +2,7 @@
 import '../charts/late.js'
 import { get, later } from '../api.js'
 import { h } from '../dom.js'
-import { count, name, plural, secondsSince, span } from '../format.js'
+import { count, name, plural, secondsSince, shortName, span } from '../format.js'
 import { linkButton } from '../parts/controls.js'
 import { forgetButton, lastHeard, missing } from '../parts/heard.js'
 import { column, table, tableRow } from '../parts/table.js'
@@ -37,7 +37,7 @@ export function lateDevices(late, page) {
         late: late.silent,
         all: late.devices,
         columns: late.spread,
-        dots: late.latest.map((it) => ({ name: name(it.device, 24), share: share(it, page) })),
+        dots: late.latest.map((it) => ({ name: shortName(it.device, 24), share: share(it, page) })),
       },
     }),
     shared(late, page),
@@ -131,7 +131,7 @@ const deviceTable = (all, page) =>
   table('', columns, all, (it) =>
     tableRow(
       { key: JSON.stringify([it.probe, it.location, it.device]), class: missing(it) ? 'failing' : '' },
-      h(missing(it) ? 'b.name' : 'span.name', name(it.device, 60)),
+      h(missing(it) ? 'b.name' : 'span.name', shortName(it.device, 60)),
       h('td', lastHeard(it, page), ' ', forgetButton(it, page)),
       h('td.number.roomy', it.usual_period ? span(it.usual_period) : ''),
       h('td.number.roomy', it.limit ? span(it.limit) : ''),

@@ -1,7 +1,7 @@
 // The last messages of the chosen topic, each with what it has changed.
 import { difference } from '../difference.js'
 import { h } from '../dom.js'
-import { bytes, count, name, oneLine, withoutColors } from '../format.js'
+import { bytes, count, name, oneLine, shortName, withoutColors } from '../format.js'
 import { clear } from '../parts/keys.js'
 import { clientName, namedClientLink } from '../parts/client-name.js'
 import { bytesOf, formats, payload } from '../parts/payload.js'
@@ -66,7 +66,7 @@ export function lastMessages(topic, latest, page) {
             h(
               'span',
               changes(all[index + 1], it),
-              it.client_id && h('small.soft.name', `from ${name(clientName(page, it.client_id), 60)}`),
+              it.client_id && h('small.soft.name', `from ${shortName(clientName(page, it.client_id), 60)}`),
             ),
           ),
           chosen && details(topic, it, page),

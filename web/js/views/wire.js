@@ -4,6 +4,7 @@ import { clock, count, name, plural } from '../format.js'
 import { clientName } from '../parts/client-name.js'
 import { addressField, button, checkbox, linkButton, onSubmit } from '../parts/controls.js'
 import { save } from '../parts/download.js'
+import { fitted } from '../parts/fitted.js'
 import { tabHead } from '../parts/head.js'
 import { bytesOf, payload } from '../parts/payload.js'
 import { tableRow } from '../parts/table.js'
@@ -232,7 +233,7 @@ function list(watch, page) {
               { title: it.from === 'client' ? 'from the client' : 'to the client' },
               it.from === 'client' ? '→' : '←',
             ),
-            h('span.who.name', it.client ? name(clientName(page, it.client), 40) : 'unknown'),
+            h('span.who.name', it.client ? fitted(name(clientName(page, it.client))) : 'unknown'),
             h('span.what.name', told(it)),
           ),
         ),

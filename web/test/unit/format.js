@@ -78,4 +78,12 @@ export default {
     ['🏠'.repeat(65_536), `${'🏠'.repeat(200)}…`],
     ['x'.repeat(200), 'x'.repeat(200)],
   ]),
+  'short names keep their ends': each(
+    (text) => format.shortName(text, 12),
+    [
+      ['greenhouse 1', 'greenhouse 1'],
+      ['greenhouse 12', 'green…use 12'],
+      [`${'🏠'.repeat(20)}\u202e`, `${'🏠'.repeat(5)}…${'🏠'.repeat(5)}\ufffd`],
+    ],
+  ),
 }
