@@ -101,7 +101,7 @@ const (
 	// textBarred goes only to a client whose credentials are valid.
 	textBarred = "the credentials are valid, but the settings of the user do not allow this connection"
 	// textNeedsTLS replaces textBarred on a port without TLS, so that the client and every view name the remedy.
-	textNeedsTLS = "the user must connect with TLS, or be marked plain"
+	textNeedsTLS = cause.NeedsTLS
 )
 
 // end answers the client, logs the result and counts it.

@@ -41,6 +41,9 @@ func (k Kind) Vanished() bool {
 // WrongLogin is the text of a BadLogin that has no further details.
 const WrongLogin = "user name or password is wrong"
 
+// NeedsTLS is the text of the refusal of a user that may not connect without TLS. The web UI recognizes it.
+const NeedsTLS = "the user must connect with TLS, or be marked plain"
+
 // Cause describes why a connection was refused or ended.
 type Cause struct {
 	Kind    Kind          `json:",omitempty"`

@@ -74,10 +74,18 @@ func (d *Delivery) verdict() Verdict {
 	return v
 }
 
+// headlines has a sentence for each value of Delivery.Gets. They also fit a forward, and a question without a topic.
+var headlines = map[string]string{
+	"no":      "Messages are not being delivered.",
+	"some":    "Some messages are not being delivered.",
+	"unknown": "The broker cannot tell whether all messages are being delivered.",
+	"yes":     "Messages are being delivered.",
+}
+
 // Text returns the answer for a terminal.
 func (d Delivery) Text() string {
 	var s strings.Builder
-	fmt.Fprintf(&s, "gets  %s\n", d.Gets)
+	s.WriteString(headlines[d.Gets] + "\n")
 	for _, r := range d.Reasons {
 		s.WriteString("\n" + r.Reason)
 		if !r.Last.IsZero() {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/core/cause"
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/internal/core/recent"
@@ -79,7 +80,7 @@ func describeRefusal(f *judge.Finding, who string) DeliveryReason {
 	}
 	r := DeliveryReason{
 		Text: fmt.Sprintf("%s cannot connect from %s: %s", who, from, f.Words().Seen),
-		Hint: hintFor(f.Cause), Count: int(f.Count), Last: f.Last,
+		Hint: connectHint(f), Count: int(f.Count), Last: f.Last,
 	}
 	switch {
 	case f.Cause.Kind == cause.WillDenied:
@@ -91,6 +92,15 @@ func describeRefusal(f *judge.Finding, who string) DeliveryReason {
 		r.Text += " (" + f.Detail + ")"
 	}
 	return r
+}
+
+// connectHint returns advice for a client that was refused.
+func connectHint(f *judge.Finding) string {
+	if f.Cause.Text != cause.NeedsTLS {
+		return hintFor(f.Cause)
+	}
+	return "enable TLS in the client; if it does not support TLS, an administrator can run `myelin ctl user set " +
+		phrase.ShellWord(f.User) + " --plain`, but others on the network can then read its password and messages"
 }
 
 // hintFor returns the usual explanation for c or, if there is none, advice based on its reason code.

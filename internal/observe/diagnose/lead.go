@@ -81,7 +81,7 @@ func (x *inquiry) describeFinding(f *judge.Finding) (Verdict, DeliveryReason) {
 	switch f.Trouble {
 	case judge.IsRefused:
 		r.Reason = "connection refused"
-		r.Hint = hintFor(f.Cause)
+		r.Hint = connectHint(f)
 		return No, r
 	case judge.IsUnstable:
 		r.Reason = "unstable"

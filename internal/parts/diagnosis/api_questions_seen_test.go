@@ -21,16 +21,16 @@ func TestWhyOfInterruptions(t *testing.T) {
 	}
 	const replaced = "delivered, same identifier, subscribed"
 	checkAnswers(t, []wholeAnswer{
-		{name: "publisher with QoS 0", play: takeover(0, 0), reasons: replaced, fact: `^gets  unknown.*connection of pub ended`},
-		{name: "publisher with QoS 1", play: takeover(1, 0), reasons: replaced, fact: `^gets  yes`},
-		{name: "long ago", play: takeover(0, 10*time.Minute), reasons: replaced, fact: `^gets  yes`},
-		{name: "dead subscriber", reasons: replaced, fact: `^gets  unknown.*connection of sub ended`, play: func(s *stage) {
+		{name: "publisher with QoS 0", play: takeover(0, 0), reasons: replaced, fact: `^The broker cannot tell.*connection of pub ended`},
+		{name: "publisher with QoS 1", play: takeover(1, 0), reasons: replaced, fact: `^Messages are being`},
+		{name: "long ago", play: takeover(0, 10*time.Minute), reasons: replaced, fact: `^Messages are being`},
+		{name: "dead subscriber", reasons: replaced, fact: `^The broker cannot tell.*connection of sub ended`, play: func(s *stage) {
 			s.connect(durableHello("sub")).subscribe("a", 0).blocked = true
 			p := s.connect(cleanHello("pub")).publish(plainMessage)
 			s.connect(durableHello("sub"))
 			p.publish(otherMessage)
 		}},
-		{name: "forgotten gap", reasons: "delivered, subscribed, reconnected", fact: `^gets  unknown`, play: func(s *stage) {
+		{name: "forgotten gap", reasons: "delivered, subscribed, reconnected", fact: `^The broker cannot tell`, play: func(s *stage) {
 			s.connect(durableHello("sub")).subscribe("a", 0).disconnect()
 			p := s.connect(cleanHello("pub")).publish(plainMessage)
 			s.connect(durableHello("sub"))

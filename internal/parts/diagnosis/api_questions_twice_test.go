@@ -186,7 +186,7 @@ func TestWhyOfAClientThatIsBack(t *testing.T) {
 	}
 	invalid := func(a *actor) { a.sendBytes("\x30\x05\x00\x03b/+") }
 	checkAnswers(t, []wholeAnswer{
-		{name: "broken", play: after((*actor).drop, 0), reasons: "delivered, subscribed, reconnected", fact: `yes.*once in the.*dropped`},
+		{name: "broken", play: after((*actor).drop, 0), reasons: "delivered, subscribed, reconnected", fact: `^Messages are being.*once in the.*dropped`},
 		{name: "left", play: after((*actor).disconnect, 0), reasons: "delivered, subscribed, reconnected", fact: `a DISCONNECT`},
 		{name: "thrown out", play: after(invalid, time.Second), reasons: "delivered, disconnected, subscribed", fact: `client once.*again`},
 		{name: "long ago", play: after((*actor).drop, 2*time.Hour), reasons: "delivered, subscribed"},
@@ -218,7 +218,7 @@ func TestWhyOfPrefixes(t *testing.T) {
 		{name: "denied filter", rules: onlyA, play: using("$queue/a", "a"),
 			reasons: "subscription refused, prefix of EMQX, no subscription"},
 		{name: "another filter", play: using("$queue/b/c", "a"), reasons: "no subscription"},
-		{name: "delayed", play: using("a", "$delayed/5/a"), reasons: "prefix of EMQX", fact: `^gets  no.*pub publishes.*timer`},
+		{name: "delayed", play: using("a", "$delayed/5/a"), reasons: "prefix of EMQX", fact: `^Messages are not.*pub publishes.*timer`},
 		{name: "denied message", rules: onlyA, play: using("a", "$delayed/5/a"), reasons: "prefix of EMQX"},
 		{name: "events", topic: "$events/#", play: using("$events/#", "a"), reasons: "prefix of EMQX", fact: `\$SYS/clients/`},
 		{name: "ordinary use", topic: "$queue/a", play: using("$queue/a", "$queue/a"), reasons: "delivered, prefix of EMQX, subscribed"},

@@ -4,6 +4,7 @@ import { h } from '../dom.js'
 import { age, name } from '../format.js'
 import { openListeners } from './broker-faults.js'
 import { clientLink } from './links.js'
+import { plainOffer } from './plain.js'
 import { mark } from './state.js'
 import { ago } from './time.js'
 import { cause } from './trouble.js'
@@ -130,4 +131,6 @@ const attempt = (it, page) => [
   h('code.name', name(it.address)),
   ': ',
   h('span.name', name(cause(it), 300)),
+  ' ',
+  plainOffer(cause(it), it.user, page),
 ]

@@ -6,6 +6,7 @@ import { change, remove } from '../parts/access.js'
 import { button, checkbox, field } from '../parts/controls.js'
 import { dialog } from '../parts/dialog.js'
 import { menu } from '../parts/menu.js'
+import { allowPlain, requireTLS } from '../parts/plain.js'
 import { publish } from '../parts/publish.js'
 
 /** @import { Answer } from '../api.js' */
@@ -99,6 +100,9 @@ export const attributesOf = (it) =>
 const ofUser = (it, page) => [
   ['Roles…', () => editRoles(it, page)],
   ['New password…', () => renewPassword(it, page)],
+  it.plain
+    ? ['Require TLS…', () => requireTLS(it.name, page)]
+    : ['Allow without TLS…', () => allowPlain(it.name, page)],
   it.disabled
     ? ['Enable', () => change(page, `${name(it.name)} may connect again.`, 'POST', pathOf(it, '/enable'))]
     : ['Disable…', () => disable(it, page)],

@@ -7,6 +7,7 @@ import { remove } from '../parts/access.js'
 import { linkButton } from '../parts/controls.js'
 import { host } from '../parts/device.js'
 import { section } from '../parts/head.js'
+import { plainOffer } from '../parts/plain.js'
 import { mark } from '../parts/state.js'
 import { plainTable, tableRow } from '../parts/table.js'
 import { ago, time } from '../parts/time.js'
@@ -220,7 +221,13 @@ const ending = (all, page) =>
             'li',
             { key: `${it.at} ${i}` },
             mark(wanted.includes(it.code) ? 'maintenance' : 'warning'),
-            h('p.name', { title: it.reason }, it.refused && 'Refused: ', name(cause(it), 300)),
+            h(
+              'p.name',
+              { title: it.reason },
+              it.refused && 'Refused: ',
+              name(cause(it), 300),
+              i === 0 && [' ', plainOffer(cause(it), it.user, page)],
+            ),
             h('p.small.soft', ago(it.at, page.now), h('br'), h('span.mono', host(it.address))),
           ),
         ),

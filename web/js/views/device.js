@@ -8,6 +8,7 @@ import { faultNotes, faultQueries } from '../parts/broker-faults.js'
 import { host, longState, sentence, shortState } from '../parts/device.js'
 import { head } from '../parts/head.js'
 import { deviceAddress, deviceLink, deviceName } from '../parts/links.js'
+import { plainOffer } from '../parts/plain.js'
 import { deviceSettings } from '../parts/secret.js'
 import { shape, state } from '../parts/state.js'
 import { ago, time } from '../parts/time.js'
@@ -133,7 +134,7 @@ function listed(it, user, found, answers, page) {
   return [
     top,
     faultNotes(answers, page.now),
-    it.problems?.map((one, i) => problem(one, i, it, page)),
+    it.problems?.map((one, i) => problem(one, i, it, user, page)),
     it.incomplete && h('p.note', { key: 'incomplete' }, asSentence(name(it.incomplete, 300))),
     renewed &&
       renewed.user === found.user &&
@@ -188,8 +189,8 @@ const lead = (it, page) => [
   it.address && h('span.name', name(host(it.address))),
 ]
 
-/** @param {NonNullable<Device['problem']>} one a finding @param {number} place @param {Device} it @param {Page} page */
-function problem(one, place, it, page) {
+/** @param {NonNullable<Device['problem']>} one a finding @param {number} place @param {Device} it @param {User | undefined} user @param {Page} page */
+function problem(one, place, it, user, page) {
   const { title, since, last, text, particulars, usually, critical, count: times = 0 } = one
   const isRefusal = it.state === 'refused' && text.toLowerCase() === it.cause?.toLowerCase()
   return h(
@@ -211,6 +212,7 @@ function problem(one, place, it, page) {
         '.',
       ),
     isRefusal && it.denied?.topics?.some(({ will }) => will) && allowButton(it, page),
+    user?.plain ? null : plainOffer(text, it.user, page),
   )
 }
 

@@ -6,6 +6,7 @@ import { faultText } from '../parts/broker-faults.js'
 import { linkButton } from '../parts/controls.js'
 import { deviceLink, probeLink, watchLink } from '../parts/links.js'
 import { matchLink } from '../parts/match.js'
+import { plainOffer } from '../parts/plain.js'
 import { watchedBy } from '../parts/probe-name.js'
 import { problem, problemRow, told } from '../parts/problem.js'
 import { silence, silenceRule } from '../parts/silence.js'
@@ -174,7 +175,10 @@ function missingOne({ first }, page) {
           ...(first.children && { particulars: undefined }),
         }),
     ),
-    actions: first.state === 'refused' && allowButton(first, page),
+    actions: first.state === 'refused' && [
+      allowButton(first, page),
+      plainOffer(first.problem?.detail, first.user, page),
+    ],
   }
 }
 
@@ -259,12 +263,12 @@ function troubled({ attention, title, count: n, names, first }, page) {
           ? sharedSentence(first.problem)
           : ['For example, ', named(first.name), ': ', why],
       ),
-      actions: showDevices(page, { show: 'attention' }),
+      actions: [plainOffer(first.problem?.text, undefined, page), showDevices(page, { show: 'attention' })],
     }
   return {
     title: [deviceLink(page, first), ` ${title}`],
     text: h('p', why),
-    actions: allowButton(first, page),
+    actions: [allowButton(first, page), plainOffer(first.problem?.text, first.user, page)],
   }
 }
 
@@ -298,11 +302,15 @@ function refused(all, devices, page) {
   const [first] = all
   const n = all.length + (devices?.count ?? 0)
   const names = [...(devices?.names ?? []), ...all.map(nameWithHost)]
+  const users = [...new Set(all.map((it) => it.user))].slice(0, page.may('admin') ? 3 : 1)
   if (n > 1)
     return {
       title: `${count(n)} clients cannot connect`,
       text: h('p', some(names, n), '. ', sharedSentence(first.problem)),
-      actions: devices && showDevices(page, { show: 'attention' }),
+      actions: [
+        users.map((user) => plainOffer(first.problem.text, user, page)),
+        devices && showDevices(page, { show: 'attention' }),
+      ],
     }
   return {
     title: [whoIs(first), ' cannot connect', first.user && [' as ', named(first.user)]],
@@ -313,6 +321,7 @@ function refused(all, devices, page) {
       first.client_id && first.host && [' from ', named(first.host)],
       '.',
     ),
+    actions: plainOffer(first.problem.text, first.user, page),
   }
 }
 

@@ -36,7 +36,7 @@ export function brokerVerdict({ shown, pressing }, bells, devices) {
     warned ? `${plural(warned, 'needs', 'need')} attention.` : '',
     doubt ? asSentence(name(doubt, 300)) : '',
     doubt || faulty || custom.length ? '' : 'The broker is healthy.',
-    minor && !doubt ? `It has ${plural(minor, 'minor or dismissed problem')}.` : '',
+    minor && !doubt ? `Devices or other clients have ${plural(minor, 'minor or dismissed problem')}.` : '',
   ].filter(Boolean)
   return [title, others.join(' ')]
 }
