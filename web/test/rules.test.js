@@ -239,5 +239,5 @@ test('the dialog proposes the state that needs attention, and keeps an earlier c
     )
     await click(page, 'dialog button', 'Cancel')
   }
-  assert.deepEqual(proposed, ['false,0', 'true,0', 'true,0', 'true,0', 'ON,120'])
+  assert.deepEqual(proposed, ['Open,0', 'Wet,0', 'Detected,0', 'Low,0', 'On,120'])
 })

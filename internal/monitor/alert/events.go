@@ -48,6 +48,9 @@ func (e *Engine) noteAlert(m *Message) {
 // reason.
 func (o *Options) noteDelivery(notifier string, m *Message, state, why string) {
 	text := m.State + ": " + m.Summary
+	if m.Finding != nil { // its summary has raw names and values, which a phone does not show
+		text = m.State + ": " + newNotice([]Message{*m}, time.Now()).title
+	}
 	if why != "" {
 		text += ": " + why
 	}

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
 )
 
@@ -125,4 +126,49 @@ func TestEventsOfSilences(t *testing.T) {
 		w.e.SetPlan(w.plan)
 		d.expect(t, "after a reload", "silence ended|||||probes a1, a2; removed from the configuration")
 	})
+}
+
+func TestLastEventOfANotificationIsItsLead(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		var d eventLog
+		w := newWorld(t, dir, Plan{
+			Rules: []*Rule{
+				{Name: "down", When: "!ok", Probes: []string{"a1"}, To: []string{"ops"}, Summary: "no heat"},
+				{Name: "slow", When: "!ok", Probes: []string{"a2"}, To: []string{"ops"}, Summary: "little heat", Severity: "warning"},
+			},
+			Probes: houses(), Notifiers: map[string]Route{"ops": {Way: &summaryNotifier{}, Grouping: Grouping{By: []string{"house"}}}},
+		})
+		w.stop()
+		w.o.Note = func(e series.Event) {
+			if e.Kind == series.DeliveryEvent {
+				e.Text, _, _ = strings.Cut(e.Text, ":")
+				d.note(e)
+			}
+		}
+		w.start()
+		defer w.stop()
+
+		w.fails("a1", "a2")
+		time.Sleep(time.Minute)
+		d.expect(t, "when a warning follows a critical alert",
+			"delivery delivered|slow|a2|cellar|ops|firing",
+			"delivery delivered|down|a1|cellar|ops|firing")
+		w.works("a2")
+		time.Sleep(10 * time.Minute)
+		d.expect(t, "when the group repeats the critical alert",
+			"delivery delivered|slow|a2|cellar|ops|resolved",
+			"delivery delivered|down|a1|cellar|ops|standing")
+	})
+}
+
+func TestNewestHazardLeads(t *testing.T) {
+	leak := alarm("cellar", "water_leak")
+	leak.Since = morning(50)
+	newer := aboutValues(Firing, leak)
+	newer.Probe = "leaks"
+	ms := append(deadPlugs(1), aboutValues(Firing, alarm("hall", "smoke")), newer, aboutWatch(Firing, probe.Absence{Device: "lamp"}))
+	if got := leadOf(ms); got != 2 {
+		t.Errorf("message %d leads, but the title is %q", got, newNotice(ms, morning(60)).title)
+	}
 }

@@ -16,6 +16,7 @@ import (
 
 // item is one cause in a notice.
 type item struct {
+	episode   episode // of the message that names its first device
 	rank      rank
 	names     []string
 	one, many string    // what follows one name, or several; items with the same many are merged
@@ -60,6 +61,7 @@ func itemsOf(ms []Message, now time.Time) (merged []*item) {
 	var all []*item
 	for _, m := range ms {
 		for _, x := range m.items(now) {
+			x.episode = m.episode()
 			if x.rank != rankEnded || !m.Fired.Before(newest[m.Key]) { // a later alert makes a recovery untrue
 				all = append(all, x)
 			}

@@ -13,6 +13,7 @@ import (
 // notice is a notification for a person's phone: ntfy, Telegram, Slack or Home Assistant.
 type notice struct {
 	title, link string
+	lead        episode   // what the title names first
 	items       []*item   // the most important first; empty if no message is about a watch or a rule on values
 	messages    []Message // with local times
 }
@@ -31,13 +32,26 @@ func newNotice(ms []Message, now time.Time) *notice {
 	all := ranked(n.messages, (*Message).episode)
 	if !slices.ContainsFunc(all, func(m Message) bool { return m.Finding != nil || m.Absence != nil }) {
 		n.title = Title(n.messages)
+		n.lead = latest(n.messages)[0].episode()
 		n.link = all[0].Link
 		return n
 	}
 	n.items = itemsOf(all, now)
 	n.title = n.items[0].title()
+	n.lead = n.items[0].episode
 	n.link = n.items[0].link
 	return n
+}
+
+// leadOf returns the index of the message that the title of a notification names first.
+func leadOf(ms []Message) (index int) {
+	lead := newNotice(ms, time.Now()).lead
+	for i := range ms {
+		if ms[i].episode() == lead {
+			index = i
+		}
+	}
+	return index
 }
 
 // isUncertain reports whether a problem may outlast the end of its alert.

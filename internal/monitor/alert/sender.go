@@ -52,6 +52,15 @@ func (p partly) Unwrap() error { return p.error }
 // that were sent successfully. Only the remaining messages are retried.
 func Partly(err error, delivered int) error { return partly{error: err, delivered: delivered} }
 
+// skipsStanding reports whether a receiver uses sendEach.
+func skipsStanding(way Notifier) bool {
+	switch way.(type) {
+	case *MQTT, *PagerDuty:
+		return true
+	}
+	return false
+}
+
 // sendEach sends messages one by one. It is meant for receivers that track each alert themselves. Such receivers need
 // no repetition of known alerts, so Standing messages are skipped. A permanently rejected message does not block later
 // messages.
@@ -395,13 +404,17 @@ func (s *senders) deliver(ctx context.Context, x *sender, key string, limit time
 	err := route.Way.Send(route.sending(one), all)
 	cancel()
 	defer s.engine.trySave() // so that neither the next start nor another node sends it again
+	lead := leadOf(all)
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	_, never := errors.AsType[permanent](err)
 	now := time.Now()
 	old := func(m Message) bool { return now.Sub(m.At) >= giveUpAfter }
-	s.noteAttempt(x, stamp, news, err, func(m Message) bool { return never || x.gone || old(m) })
+	s.noteAttempt(x, stamp, news, lead, err, func(m Message) bool { return never || x.gone || old(m) })
+	if err == nil && all[lead].State == Standing && !skipsStanding(route.Way) {
+		s.engine.o.noteDelivery(x.name, &all[lead], series.Delivered, "")
+	}
 	x.pauseAfter(err)
 	g.failed++
 	added := g.news[len(news):] // during the attempt
@@ -438,11 +451,12 @@ func (s *senders) deliver(ctx context.Context, x *sender, key string, limit time
 }
 
 // noteAttempt records the outcome of a delivery attempt in the receipts. It also records an event for each message that
-// was delivered, was abandoned, or failed for the first time.
+// was delivered, was abandoned, or failed for the first time. The event of the message with the index lead comes last,
+// because the web UI names a notification after its newest event.
 //
 // The parameter stamp is the fingerprint of the receiver settings used for the attempt. The callback reports whether to
 // abandon a failed message. mu is held.
-func (s *senders) noteAttempt(x *sender, stamp string, news []Message, err error, over func(Message) bool) {
+func (s *senders) noteAttempt(x *sender, stamp string, news []Message, lead int, err error, over func(Message) bool) {
 	p, _ := errors.AsType[partly](err)
 	now := time.Now()
 	again := now.Add(resendAfter)
@@ -450,7 +464,7 @@ func (s *senders) noteAttempt(x *sender, stamp string, news []Message, err error
 	if stamp != x.stamp {
 		again = now
 	}
-	for i := range news {
+	note := func(i int) {
 		m := &news[i]
 		rejected := slices.Contains(p.rejected, i)
 		switch {
@@ -464,5 +478,13 @@ func (s *senders) noteAttempt(x *sender, stamp string, news []Message, err error
 			m.tried = true
 			s.engine.o.noteDelivery(x.name, m, series.DeliveryFailed, err.Error())
 		}
+	}
+	for i := range news {
+		if i != lead {
+			note(i)
+		}
+	}
+	if lead < len(news) {
+		note(lead)
 	}
 }

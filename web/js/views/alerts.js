@@ -365,7 +365,7 @@ const log = (title, all, entry, page) =>
 
 /**
  * What a notification said, or undefined if its events are no longer known. Each of its messages has an event
- * directly after the first failed attempt, and after the last attempt.
+ * directly after the first failed attempt, and after the last attempt. The newest is about the alert in its title.
  *
  * @param {Delivery} it
  * @param {Delivery[]} all newest first

@@ -17,8 +17,23 @@ import { timeChoices } from './device-alert.js'
 const delays = [0, 60, 5 * 60, 10 * 60, 30 * 60, 3600] // seconds
 const silences = [5 * 60, 15 * 60, 3600, 6 * 3600, 25 * 3600]
 
-/** @type {Record<string, string>} */
-const opposites = { true: 'false', false: 'true', ON: 'OFF', OFF: 'ON', on: 'off', off: 'on' }
+/** A rule treats the first of each pair as the same value, and likewise the second. */
+const truths = [
+  ['true', 'false'],
+  ['on', 'off'],
+  ['1', '0'],
+]
+
+/** The meanings that the API gives to values with two states. The first of each pair needs attention. */
+const meanings = [
+  ['open', 'closed'],
+  ['detected', 'clear'],
+  ['wet', 'dry'],
+  ['low', 'normal'],
+  ['disconnected', 'connected'],
+  ['unlocked', 'locked'],
+  ['problem', 'ok'],
+]
 
 /** @param {Device} it @param {Value} value @param {Page} page */
 export const ruleButton = (it, value, page) =>
@@ -38,7 +53,7 @@ function ruleDialog(it, value, page) {
     ...(it.type !== 'zigbee' && { silent: 'is not updated' }),
   }
   /** @type {Condition} */
-  let condition = value.numeric ? 'above' : 'is'
+  let condition = value.numeric && !statesOf(value).length ? 'above' : 'is'
   let filter = value.filter
   /** The stored rule that saving would replace. @param {Condition} which */
   const earlier = (which) =>
@@ -106,9 +121,52 @@ function ruleDialog(it, value, page) {
   })
 }
 
-/** The present state if that needs attention, and otherwise its opposite. @param {Value} value */
-const unwantedState = (value) =>
-  value.alarm || value.low || value.meaning === 'open' ? value.value : (opposites[value.value] ?? '')
+/** @param {string} text @param {string[][]} pairs */
+const opposite = (text, pairs) => pairs.find((pair) => pair.includes(text))?.find((one) => one !== text)
+
+/** 0 for true, ON and 1, 1 for their opposites, and otherwise -1. @param {string} text */
+const sideOf = (text) => truths.flat().indexOf(text.toLowerCase()) % 2
+
+/**
+ * Both states of a value that has two, each with the word that the UI shows. The present state is first if it needs
+ * attention, and otherwise its opposite is.
+ *
+ * @param {Value} it
+ * @returns {{ raw: string, word: string }[]}
+ */
+function statesOf(it) {
+  const [meaning] = (it.meaning ?? it.value).toLowerCase().split(' (') // without a remark such as "(outdated)"
+  const otherMeaning = opposite(meaning, [...meanings, ...truths])
+  const other = opposite(it.value.toLowerCase(), truths)
+  if (!other || !otherMeaning || (it.numeric && meaning === it.value)) return []
+  /** @param {string} raw @param {string} meaning */
+  const state = (raw, meaning) => ({
+    raw,
+    word: valueText({ ...it, value: raw, unit: '', meaning: meaning === raw ? undefined : meaning }),
+  })
+  const both = [
+    state(it.value, meaning),
+    state(/^O(N|FF)$/.test(it.value) ? other.toUpperCase() : other, otherMeaning),
+  ]
+  return it.alarm || it.low || meanings.some(([first]) => first === meaning) ? both : both.reverse()
+}
+
+/** The field for the condition "is". @param {Value} value @param {string | undefined} stored by an earlier rule */
+function stateField(value, stored) {
+  const states = statesOf(value)
+  const words = states.map((it) => it.word)
+  const proposed = stored ?? states.at(0)?.raw ?? (value.alarm || value.low ? value.value : '')
+  const word = states.find((it) => sideOf(it.raw) === sideOf(proposed))?.word
+  return [
+    input('is', 'Value', { value: word ?? proposed, list: 'states', required: true, maxLength: 100 }),
+    h(
+      'datalist',
+      { id: 'states' },
+      words.map((value) => h('option', { value })),
+    ),
+    words.length > 0 && h('small.soft', words.join(' or ')),
+  ]
+}
 
 /** @param {Device} it @param {Condition} condition @param {Value} value */
 function limitFields(it, condition, value) {
@@ -119,13 +177,15 @@ function limitFields(it, condition, value) {
   const earlier = similar.find((rule) => !rule.filter) ?? similar.at(0)
   const isText = condition === 'is'
   // A field of the type number would silently drop a comma, and a phone's decimal keypad may have no minus.
-  const props = { value: isText ? (earlier?.is ?? unwantedState(value)) : '', maxLength: 100 }
-  const label = isText ? 'Value' : `Limit${value.unit ? ` in ${name(value.unit, 12)}` : ''}`
+  const props = { value: '', required: true, maxLength: 100 }
+  const label = `Limit${value.unit ? ` in ${name(value.unit, 12)}` : ''}`
   const usual = isText ? 0 : 300
   const seconds = earlier ? (earlier.for ?? 0) : usual
   const delay = select(timeChoices([...delays, seconds]), { name: 'for', value: `${seconds}` })
   return [
-    h('div', { key: isText ? 'text' : 'number' }, input(condition, label, { required: true, ...props })),
+    isText
+      ? h('div', { key: 'text' }, stateField(value, earlier?.is))
+      : h('div', { key: 'number' }, input(condition, label, props)),
     h('div', { key: 'for' }, field('Time', delay)),
   ]
 }
@@ -157,7 +217,8 @@ async function save(it, value, condition, form, page) {
   const about = { value: value.name, filter: text('filter') === value.filter ? undefined : text('filter') }
   if (condition !== 'silent') {
     const typed = value.numeric ? withDecimalPoint(text(condition)) : text(condition)
-    const limit = { [condition]: typed, for: `${text('for')}s` }
+    const state = statesOf(value).find(({ word }) => word.toLowerCase() === typed.toLowerCase())
+    const limit = { [condition]: state?.raw ?? typed, for: `${text('for')}s` }
     const stored = await storeAlert(it.id, { ...about, ...limit }, page)
     if (!stored) return false
   }
