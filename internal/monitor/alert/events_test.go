@@ -154,11 +154,6 @@ func TestLastEventOfANotificationIsItsLead(t *testing.T) {
 		d.expect(t, "when a warning follows a critical alert",
 			"delivery delivered|slow|a2|cellar|ops|firing",
 			"delivery delivered|down|a1|cellar|ops|firing")
-		w.works("a2")
-		time.Sleep(10 * time.Minute)
-		d.expect(t, "when the group repeats the critical alert",
-			"delivery delivered|slow|a2|cellar|ops|resolved",
-			"delivery delivered|down|a1|cellar|ops|standing")
 	})
 }
 

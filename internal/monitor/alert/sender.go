@@ -52,15 +52,6 @@ func (p partly) Unwrap() error { return p.error }
 // that were sent successfully. Only the remaining messages are retried.
 func Partly(err error, delivered int) error { return partly{error: err, delivered: delivered} }
 
-// skipsStanding reports whether a receiver uses sendEach.
-func skipsStanding(way Notifier) bool {
-	switch way.(type) {
-	case *MQTT, *PagerDuty:
-		return true
-	}
-	return false
-}
-
 // sendEach sends messages one by one. It is meant for receivers that track each alert themselves. Such receivers need
 // no repetition of known alerts, so Standing messages are skipped. A permanently rejected message does not block later
 // messages.
@@ -404,7 +395,7 @@ func (s *senders) deliver(ctx context.Context, x *sender, key string, limit time
 	err := route.Way.Send(route.sending(one), all)
 	cancel()
 	defer s.engine.trySave() // so that neither the next start nor another node sends it again
-	lead := leadOf(all)
+	lead := leadOf(news)
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -412,9 +403,6 @@ func (s *senders) deliver(ctx context.Context, x *sender, key string, limit time
 	now := time.Now()
 	old := func(m Message) bool { return now.Sub(m.At) >= giveUpAfter }
 	s.noteAttempt(x, stamp, news, lead, err, func(m Message) bool { return never || x.gone || old(m) })
-	if err == nil && all[lead].State == Standing && !skipsStanding(route.Way) {
-		s.engine.o.noteDelivery(x.name, &all[lead], series.Delivered, "")
-	}
 	x.pauseAfter(err)
 	g.failed++
 	added := g.news[len(news):] // during the attempt
@@ -484,7 +472,5 @@ func (s *senders) noteAttempt(x *sender, stamp string, news []Message, lead int,
 			note(i)
 		}
 	}
-	if lead < len(news) {
-		note(lead)
-	}
+	note(lead)
 }

@@ -5,7 +5,16 @@ import { times } from '../charts/scale.js'
 import { h } from '../dom.js'
 import { asSentence, count, moment, name, oneLine } from '../format.js'
 import { linkButton } from '../parts/controls.js'
-import { fibre, gapsOf, isOnline, isReading, onlineBasis, shortLabel, valueText } from '../parts/device.js'
+import {
+  fibre,
+  gapsOf,
+  isOnline,
+  isReading,
+  onlineBasis,
+  remarkOf,
+  shortLabel,
+  valueText,
+} from '../parts/device.js'
 import { options } from '../parts/head.js'
 import { ask, every } from '../parts/question.js'
 import { state } from '../parts/state.js'
@@ -91,7 +100,7 @@ function charts(it, timeline, page) {
         (points.length > 0 || changes.length > 0) &&
         h('m-lines', {
           ariaLabel: `${name(label, 40)} over time${numeric ? '. Use the arrow keys to read values.' : ''}`,
-          data: { ...axis, lines: linesOf(points, gaps, isOutdated(series)), marks: changes },
+          data: { ...axis, lines: linesOf(points, gaps, remarkOf(series) === ' (outdated)'), marks: changes },
         }),
       ruleButton(it, series, page),
       rawForm(series),
@@ -147,9 +156,6 @@ function rawForm(it) {
   if (it.name === it.label && isShown) return null
   return h('code.raw.soft.name', name(it.name), !isShown && ` = ${oneLine(it.value, 100)}`)
 }
-
-/** @param {Value} it */
-const isOutdated = (it) => it.meaning?.endsWith('(outdated)')
 
 /**
  * Starts a new line each time the device went offline. Silence alone does not, because many devices report only changes.
