@@ -51,6 +51,17 @@ func (m *Monitor) RulesUpTo(matches int) (all []RuleState) {
 	return all
 }
 
+// RuleTitle returns the probe.Probe.Title of a rule, or "" for any other name.
+func (m *Monitor) RuleTitle(name string) string {
+	m.mu.Lock()
+	j := m.jobs[name]
+	m.mu.Unlock()
+	if j == nil || !j.IsRule() {
+		return ""
+	}
+	return j.ready.Title()
+}
+
 func (m *Monitor) ruleState(j *job, matches int) RuleState {
 	f := j.ready.Finding(matches)
 	last, isHere := m.lastRun(j)

@@ -86,7 +86,7 @@ test('stored probes and receivers', async (t) => {
     await removeFirst('No stored probes yet')
     await fill({ name: 'a/<b>', target: `mqtt://127.0.0.1:${program.mqtt}` })
     await click(page, 'button', 'Test')
-    await showsAll(page, 'refused in connect', 'Save anyway')
+    await showsAll(page, 'refused while logging in', 'Save anyway')
     await fill({ target: ' ', interval: '1s' })
     await showsAll(page, 'Run a test before saving.')
     await click(page, 'button', 'Test')

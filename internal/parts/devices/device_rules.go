@@ -69,9 +69,11 @@ func (a *API) rulesOf(r *roster, e *entry) []DeviceRule {
 		if x.All == "" && i >= 0 {
 			x.Value = values[i].Name
 			x.Text = strings.Replace(x.Text, x.Value, values[i].Label, 1)
-			if entity := values[i].entity; entity != nil && entity.Meaning(p.Is) != "" {
-				x.Text = strings.Replace(x.Text, " is "+p.Is, " is "+entity.Meaning(p.Is), 1)
+			state := probe.StateInWords(values[i].Filter, values[i].Field, p.Is)
+			if entity := values[i].entity; entity != nil {
+				state = cmp.Or(entity.Meaning(p.Is), p.Is)
 			}
+			x.Text = strings.Replace(x.Text, " is "+p.Is, " is "+state, 1)
 		}
 		switch {
 		case p.Device != "":

@@ -1,13 +1,23 @@
-// Display names for the probes that the broker creates automatically.
+// Display names for rules, and for the probes that the broker creates automatically.
+import { h } from '../dom.js'
 import { name } from '../format.js'
 
 /** @type {Record<string, string>} */
 const transports = { tcp: '', tls: ', TLS', ws: ', WebSocket', wss: ', WebSocket with TLS' }
 const everywhere = ['', '0.0.0.0', '[::]']
 
+/** The titles of rules, by name. Alerts, silences and problems have only the name. @type {Map<string, string | undefined>} */
+const ruleTitles = new Map()
+
+/** A view that may name rules calls this before it draws. @param {{ probe: string, title?: string }[]} probes */
+export function noteTitles(probes = []) {
+  for (const it of probes) ruleTitles.set(it.probe, it.title)
+}
+
 /**
- * Returns a probe's display name: "Port 1883" for a listener's probe, "History" for the history, and otherwise its
- * real name. The probes are not renamed, because results, silences and metrics are stored under the real name.
+ * Returns a probe's display name: "Port 1883" for a listener's probe, "History" for the history, the title of a rule,
+ * and otherwise its real name. The probes are not renamed, because results, silences and metrics are stored under the
+ * real name.
  *
  * @param {string} probe
  * @param {number} [most] characters of the name that are shown
@@ -15,9 +25,13 @@ const everywhere = ['', '0.0.0.0', '[::]']
 export function probeTitle(probe, most) {
   if (probe === 'forward history') return 'History'
   const [, scheme, host, port] = /^round trip by (tcp|tls|wss?):\/\/([^/]*):(\d+)(?:\/|$)/.exec(probe) ?? []
-  if (!port) return name(probe, most)
+  if (!port) return name(ruleTitles.get(probe) ?? probe, most)
   return name(`Port ${port}${everywhere.includes(host) ? '' : ` on ${host}`}${transports[scheme]}`, most)
 }
+
+/** Gives the real name of a probe, if its title differs. @param {string} probe @param {string} lead */
+export const realName = (probe, lead) =>
+  probeTitle(probe) !== name(probe) && h('p.soft', `${lead} is named `, h('code.name', name(probe)), '.')
 
 /** Whether the broker has made a probe for a listener or a forward. @param {string} probe */
 export const isBuiltIn = (probe) => /^(round trip by|forward) /.test(probe)

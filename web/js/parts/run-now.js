@@ -31,3 +31,6 @@ export const runNow = (probe, locations) =>
 
 /** Whether the run succeeded. @param {Outcome} it */
 export const works = ({ run }) => run?.class === 'ok'
+
+/** Strips the class and the phase, as in "tls in phase tls: ", from a failure message. @param {string} text */
+export const withoutClass = (text) => text.replace(/(^|; )\w+ in phase \w+: /, '$1')

@@ -4,7 +4,7 @@ import { name, span } from '../format.js'
 import { checkbox, field, select } from '../parts/controls.js'
 import { head, section } from '../parts/head.js'
 import { probeLink, toProbes } from '../parts/links.js'
-import { isBell, isRule } from '../parts/probe-name.js'
+import { isBell, isRule, noteTitles } from '../parts/probe-name.js'
 import {
   durationParam,
   editButton,
@@ -37,6 +37,7 @@ export default view({
   style: ['access', 'run', 'test'],
   needs: () => ({ probes: ifStored(get('/monitor/stored-probes')) }),
   draw({ probes }, page) {
+    noteTitles(probes?.items)
     const wanted = page.at.get('edit')
     const edited = probes?.items.find((it) => it.probe === wanted && isEditable(it))
     const top = head(edited ? `Edit ${name(edited.probe)}` : 'Add a probe', {
@@ -147,7 +148,7 @@ const row = (it, page) =>
     h(
       'td',
       it.condition
-        ? h('span.name', `Alerts when ${name(it.condition)}, at `)
+        ? h('span.name', it.title ? 'Checks values at ' : `Alerts when ${name(it.condition)}, at `)
         : `${it.kind} every ${span(it.interval_ms / 1000)} at `,
       it.target ? h('code.name', name(it.target)) : 'this broker',
       it.subscribe && [', ', h('code.name', name(it.subscribe))],

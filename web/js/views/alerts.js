@@ -5,7 +5,7 @@ import { button, linkButton } from '../parts/controls.js'
 import { section, tabHead } from '../parts/head.js'
 import { probeLink, watchLink } from '../parts/links.js'
 import { matchLink, matchWords, someMatches } from '../parts/match.js'
-import { isBell, isRule, probeTitle } from '../parts/probe-name.js'
+import { isBell, isRule, noteTitles, probeTitle } from '../parts/probe-name.js'
 import { silence, silenceRule } from '../parts/silence.js'
 import { mark, state } from '../parts/state.js'
 import { tableHead, tableRow } from '../parts/table.js'
@@ -39,6 +39,7 @@ export default view({
     maintenance: get('/monitor/maintenance', { ahead: '14d' }),
   }),
   draw({ alerts, probes, objectives, past, deliveries, sent, silences, maintenance }, page) {
+    noteTitles(probes?.items)
     const kinds = new Map(probes?.items.map((it) => [it.probe, it.kind]))
     const firing = alerts.items.filter((it) => it.state === 'firing' && !it.quiet)
     return [

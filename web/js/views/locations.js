@@ -3,6 +3,8 @@ import { h } from '../dom.js'
 import { age, count, ms, name, percent } from '../format.js'
 import { tabHead } from '../parts/head.js'
 import { probeLink } from '../parts/links.js'
+import { noteTitles } from '../parts/probe-name.js'
+import { withoutClass } from '../parts/run-now.js'
 import { mark, state, stateOf } from '../parts/state.js'
 import { column, scrolling, tableHead, tableRow } from '../parts/table.js'
 import { time } from '../parts/time.js'
@@ -18,6 +20,7 @@ export default view({
   style: true,
   needs: () => ({ agents: get('/monitor/agents'), probes: get('/monitor/probes') }),
   draw({ agents, probes }, page) {
+    noteTitles(probes.items)
     const silent = agents.items.filter((it) => it.state === 'late' || it.state === 'gone')
     const rows = [...Map.groupBy(probes.items, (it) => it.probe)].sort(
       ([, a], [, b]) => failing(b) - failing(a),
@@ -111,7 +114,7 @@ function line(probe, row, columns, page) {
       const at = byLocation.get(it.location)
       return h(
         'td',
-        { key: it.location, title: at?.message ? name(at.message, 400) : undefined },
+        { key: it.location, title: at?.message ? name(withoutClass(at.message), 400) : undefined },
         cell(at, page),
       )
     }),

@@ -67,7 +67,7 @@ function ofBell({ problems: [it] }, bells, page) {
   if (!bells.has(it.probe)) return undefined
   const isWatch = watchedBy(it.probe) !== undefined
   // The device may have been removed. The page of its watch leads on to the device if that still exists.
-  const link = isWatch ? watchLink(page, { probe: it.probe }) : ['The rule ', probeLink(page, it.probe)]
+  const link = isWatch ? watchLink(page, { probe: it.probe }) : ['The rule “', probeLink(page, it.probe), '”']
   const why = sentence({ text: it.cause })
   if (it.state === 'alert')
     return { title: [link, ' still has an alert'], text: h('p', 'Alert message: ', why) }

@@ -1,7 +1,7 @@
 // The headline of the Now view, and the line below it.
 import { counted, countOf, devicesIn } from '../concerns.js'
 import { asSentence, count, name, plural } from '../format.js'
-import { isBuiltIn, watchedBy } from '../parts/probe-name.js'
+import { isBuiltIn, probeTitle, watchedBy } from '../parts/probe-name.js'
 
 /** @import { Concern, Devices, Problem } from '../concerns.js' */
 /** @import { Probe, ProbeState } from '../parts/probe-list.js' */
@@ -70,7 +70,7 @@ function ofDevices(shown, bells) {
   const alerted = shown
     .flatMap((it) => probeOf(it) ?? [])
     .filter((probe) => bells.has(probe))
-    .map((probe) => watchedBy(probe) ?? `The rule ${probe}`)
+    .map((probe) => watchedBy(probe) ?? `The rule “${probeTitle(probe, 48)}”`)
   const matched = shown.flatMap((it) => (it.cause ? [] : (it.problems[0]?.matches?.[0]?.device ?? [])))
   const [first] = [
     ...causes.map((it) => (it.first.attention ? it.first.name : it.names[0])),

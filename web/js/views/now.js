@@ -5,6 +5,7 @@ import { plural } from '../format.js'
 import { detectorOffer, unwatchedDetectors } from '../parts/alert-me.js'
 import { button, linkButton } from '../parts/controls.js'
 import { join, listed, probeList, probeQueries } from '../parts/probe-list.js'
+import { noteTitles } from '../parts/probe-name.js'
 import { view } from '../view.js'
 import { brokerColumn, connectTo, lastAttempt } from './now-broker.js'
 import { concernRow } from './now-concerns.js'
@@ -38,6 +39,7 @@ export default view({
     const wanted = page.has('broker') ? { size: devices && size } : { alone: true }
     if (Object.entries(wanted).some(([key, value]) => value !== page.memory[key])) page.remember(wanted)
 
+    noteTitles(answers.probes?.items)
     const all = join(answers.probes?.items ?? [], answers.day, answers.figures)
     const probes = listed(all, page)
     const bells = new Set(all.map((it) => it.name))

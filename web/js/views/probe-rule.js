@@ -5,6 +5,7 @@ import { linkButton } from '../parts/controls.js'
 import { head } from '../parts/head.js'
 import { toProbes } from '../parts/links.js'
 import { forgetMatch, matchText, removeRule } from '../parts/match.js'
+import { probeTitle, realName } from '../parts/probe-name.js'
 import { told } from '../parts/problem.js'
 import { silenceRule } from '../parts/silence.js'
 import { mark, state, stateOf } from '../parts/state.js'
@@ -36,18 +37,15 @@ export function ruleState(problem, stored) {
  */
 export function rule(it, problem, stored, page) {
   const leave = () => (location.hash = page.link('probes'))
-  const top = head(name(it.probe), {
+  const heading = head(probeTitle(it.probe), {
     path: [toProbes(page)],
-    lead: [
-      ruleState(problem, stored),
-      stored?.condition && h('span.name', `Alert me when ${name(stored.condition)}`),
-      h('code.name', name(it.subscribe ?? '')),
-    ],
+    lead: [ruleState(problem, stored), h('code.name', name(it.subscribe ?? ''))],
     actions: [
       page.may('operate') && linkButton('Silence…', () => silenceRule(page, it.probe)),
       stored && removeRule(it.probe, 'The rule will no longer raise alerts for any device.', page, leave),
     ],
   })
+  const top = [heading, realName(it.probe, 'In commands, this rule')]
   if (!problem) return top
   if (!problem.matches) return [top, h('p.reason.name', asSentence(name(problem.cause, 400)))]
   const more = (problem.matching ?? 0) - problem.matches.length

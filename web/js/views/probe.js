@@ -8,14 +8,14 @@ import { slotsOf, spanOf, spans, wholeDay } from '../charts/timeline.js'
 import { byOrder, colorOf } from '../charts/waterfall.js'
 import { concernQueries } from '../concerns.js'
 import { h } from '../dom.js'
-import { age, count, ms, name, percent, plural, span } from '../format.js'
+import { age, asSentence, count, ms, name, percent, plural, span } from '../format.js'
 import { button, checkbox, linkButton } from '../parts/controls.js'
 import { dialog } from '../parts/dialog.js'
 import { download } from '../parts/download.js'
 import { head, options, section } from '../parts/head.js'
 import { deviceAddress, toProbes } from '../parts/links.js'
-import { isBell, isRule, probeTitle, watchesDevices } from '../parts/probe-name.js'
-import { runNow, works } from '../parts/run-now.js'
+import { isBell, isRule, noteTitles, probeTitle, realName, watchesDevices } from '../parts/probe-name.js'
+import { runNow, withoutClass, works } from '../parts/run-now.js'
 import { silence } from '../parts/silence.js'
 import { mark, state, stateOf } from '../parts/state.js'
 import { plainTable, tableRow } from '../parts/table.js'
@@ -93,6 +93,7 @@ export default view({
     }
   },
   draw({ it, summary, day, all, places, runs, events, past, late, problems, stored, watched }, page) {
+    noteTitles([it])
     const hasDevices = watchesDevices(it.kind)
     const kinds = { hasDevices, isRule: isRule(it), isBell: page.has('broker') && isBell(it) }
     if (Object.entries(kinds).some(([key, value]) => value !== Boolean(page.memory[key])))
@@ -107,6 +108,8 @@ export default view({
     const { chosen } = periodOf(page.at, page.memory)
     const offered = Object.keys(periods).filter((one) => [...alwaysOffered, usual, chosen].includes(one))
     const bad = it.places.find((place) => place.state === 'failing')
+    const cause = bad?.message && withoutClass(bad.message)
+    const ran = page.memory.ran?.probe === it.probe && page.memory.ran
     const compare = () => page.choose({ compare: page.at.has('compare') ? undefined : 1 })
     return [
       head(probeTitle(it.probe), {
@@ -114,11 +117,12 @@ export default view({
         lead: lead(it, page),
         actions: actions(it, page),
       }),
-      probeTitle(it.probe) !== name(it.probe) &&
-        h('p.soft', 'In alerts and commands, this probe is named ', h('code.name', name(it.probe)), '.'),
+      realName(it.probe, 'In alerts and commands, this probe'),
       it.description && h('p.name', name(it.description, 500)),
-      bad && reason({ class: 'failed', message: causeOf(bad.message), hint: bad.hint }),
-      page.memory.ran?.probe === it.probe && justRan(page),
+      cause &&
+        cause !== ran.shown?.run?.message &&
+        reason({ class: 'failed', message: cause, hint: bad.hint }),
+      ran && justRan(page),
       figures(summary?.items ?? [], !hasDevices),
       lateDevices(late, page),
       h(
@@ -146,13 +150,6 @@ export default view({
     ]
   },
 })
-
-/**
- * Strips the class and phase from a failure message, because the list of runs already shows them.
- *
- * @param {string} [message]
- */
-const causeOf = (message) => message?.replace(/^\w+ in phase \w+: /, '')
 
 /** @param {Probe} it @param {Page} page */
 function lead(it, page) {
@@ -271,7 +268,7 @@ function justRan({ memory, remember }) {
  */
 const exclude = (it, page, long, limits) =>
   dialog({
-    title: `Exclude runs of ${it.probe}`,
+    title: `Exclude runs of ${probeTitle(it.probe)}`,
     action: 'Exclude',
     danger: true,
     content: () => [
@@ -583,7 +580,7 @@ const lastRuns = (items, located, page) =>
         ],
         located && h('td.name', name(it.location, 30)),
         h(
-          'td.number',
+          'td.number.wraps',
           it.class === 'ok' ? ms(it.total_ms) : it.class === 'missed' ? 'missed' : failureOf(it),
         ),
       ),
@@ -620,6 +617,20 @@ const eventStates = {
   'given up': 'warning',
 }
 
+/**
+ * An event as a sentence. The stored text of an alert has its summary and then its cause, which may repeat the summary.
+ *
+ * @param {Answer<'/monitor/events'>['items'][number]} it
+ */
+function eventText({ kind, state, probe, alert, notifiers = [], text }) {
+  if (state === 'delivered') return name(`A notification was delivered to ${notifiers.join(', ')}.`)
+  const once = withoutClass(text.slice(0, 1000)).replace(/: (.+?)(?:\.\.\.|…)?; (?=\1)/, ': ')
+  const subject = `${probe} (${alert})`
+  if (kind !== 'alert' || !once.startsWith(subject)) return asSentence(name(once, 300))
+  const verb = state === 'firing' ? 'fired' : state === 'changed' ? state : `was ${state}`
+  return name(`The alert “${alert}” ${verb}${once.slice(subject.length)}.`, 300)
+}
+
 /** @param {Answer<'/monitor/events'>['items']} items @param {boolean} located whether to name the locations @param {Page} page */
 const eventList = (items, located, page) =>
   section(
@@ -633,7 +644,7 @@ const eventList = (items, located, page) =>
           { key: `${it.time} ${it.kind} ${it.state} ${it.location} ${it.text}` },
           time(it.time, page.now),
           mark(it.state === 'firing' ? stateOf('alert', it.severity) : (eventStates[it.state] ?? 'silent')),
-          h('span.name', located && it.location && h('b', `${name(it.location, 40)}: `), name(it.text, 160)),
+          h('span.name', located && it.location && h('b', `${name(it.location, 40)}: `), eventText(it)),
         ),
       ),
     ),

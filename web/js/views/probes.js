@@ -5,7 +5,7 @@ import { name, plural } from '../format.js'
 import { probeLink, watchLink } from '../parts/links.js'
 import { someMatches } from '../parts/match.js'
 import { join, listed, probeList, probeQueries } from '../parts/probe-list.js'
-import { isBell, isRule } from '../parts/probe-name.js'
+import { isBell, isRule, noteTitles } from '../parts/probe-name.js'
 import { state } from '../parts/state.js'
 import { view } from '../view.js'
 import { ruleState } from './probe-rule.js'
@@ -24,6 +24,7 @@ export default view({
     stored: later(get('/monitor/stored-probes')),
   }),
   draw({ probes, day, figures, problems, stored }, page) {
+    noteTitles(probes?.items)
     const all = join(probes?.items ?? [], day, figures)
     const list = probeList(listed(all, page), page)
     if (!page.has('broker')) return list

@@ -75,9 +75,37 @@ export const outcome = (run) =>
       ? state('silent', 'could not start in time')
       : state('failing', failureOf(run))
 
-/** What failed, such as "refused in connect". @param {{ class: string, phase?: string }} run */
-export const failureOf = (run) =>
-  `${run.class === 'limit' ? 'time limit' : run.class}${run.phase && run.phase !== 'total' ? ` in ${run.phase}` : ''}`
+/** The words for each class of failure. @type {Record<string, string>} */
+const failures = {
+  dns: 'DNS lookup failed',
+  connection: 'connection failed',
+  tls: 'TLS handshake failed',
+  refused: 'refused',
+  response: 'wrong response',
+  timeout: 'timed out',
+  assertion: 'check failed',
+  limit: 'limit reached',
+}
+
+/** The words for each phase. @type {Record<string, string>} */
+const during = {
+  dns: 'during the DNS lookup',
+  tcp: 'while connecting',
+  tls: 'during the TLS handshake',
+  websocket: 'during the WebSocket upgrade',
+  connect: 'while logging in',
+  subscribe: 'while subscribing',
+  publish: 'while publishing',
+  delivery: 'while waiting for the message',
+  response: 'while waiting for a response',
+  disconnect: 'while disconnecting',
+}
+
+/** What failed, such as "refused while logging in". @param {{ class: string, phase?: string }} run */
+export function failureOf({ class: kind, phase = '' }) {
+  const isImplied = phase === kind || kind === 'assertion' || (kind === 'connection' && phase === 'tcp')
+  return [failures[kind] ?? kind, !isImplied && during[phase]].filter(Boolean).join(' ')
+}
 
 /** @param {Pick<Run, 'message' | 'hint' | 'class'>} run */
 export const reason = (run) =>
@@ -158,7 +186,7 @@ function elsewhere(run, beside, page) {
           mark(it.class === 'ok' ? 'ok' : it.class === 'missed' ? 'silent' : 'failing'),
           h('a.name', { href: page.link('run', { key: it.key }) }, name(it.location || 'here')),
         ],
-        h('td.number', it.class === 'ok' ? ms(it.total_ms) : failureOf(it)),
+        h('td.number.wraps', it.class === 'ok' ? ms(it.total_ms) : failureOf(it)),
       ),
     ),
   )
