@@ -71,7 +71,7 @@ func (m Match) Readable() string {
 		}
 		// A declared value has no class here if its device has several of that class, so only its name tells them apart.
 		if parts != nil && m.Key != "" && m.class == "" {
-			if label := reading.ReadableName(m.Device, parts[2], ""); label != hazard {
+			if label := m.label(parts[2]); label != hazard {
 				text += " (" + label + ")"
 			}
 		}
@@ -79,7 +79,7 @@ func (m Match) Readable() string {
 	case parts == nil || slices.Contains(endsWithoutRecovery, m.Words):
 		return m.Words
 	}
-	parts[2] = reading.ReadableName(m.Device, parts[2], m.class)
+	parts[2] = m.label(parts[2])
 	value := reading.Reading{Quantity: m.Quantity()}
 	value.Text, _, _ = strings.Cut(parts[4], " ")
 	parts[4] = cmp.Or(value.Meaning(), parts[4])
@@ -87,6 +87,15 @@ func (m Match) Readable() string {
 		parts[4] = cmp.Or(reading.ZigbeeMeaning(m.Field, value.Text), parts[4])
 	}
 	return strings.Join(parts[1:], "")
+}
+
+// label returns the label for the name of the match's value. Only discovery messages repeat the device in a name. In a
+// payload, solar_power may stand beside power, so such a name stays whole.
+func (m Match) label(name string) string {
+	if m.Key == "" {
+		return reading.ReadableName("", name, "")
+	}
+	return reading.ReadableName(m.Device, name, m.class)
 }
 
 // Finding is what a rule has found.

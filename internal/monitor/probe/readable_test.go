@@ -9,8 +9,10 @@ import (
 
 func TestAMatchIsReadable(t *testing.T) {
 	const zigbee = "zigbee2mqtt/hall"
+	key := reading.DeclaredField("value", "shed")
 	for want, m := range map[string]Match{
-		"Door is open":                          {Device: "Shed", Words: "Shed_door_state_simple is open", class: "door"},
+		"Door is open":                          {Device: "Shed", Key: key, Words: "Shed_door_state_simple is open", class: "door"},
+		"Solar power is 9, above 5":             {Device: "solar", Field: "solar_power", Words: "solar_power is 9, above 5"},
 		"Battery is low":                        {Field: "battery_low", Words: "battery_low is true"},
 		"Gas was detected":                      {Field: "gas", Value: "true", Words: "gas has been true"},
 		"Output is on":                          {Topic: "relay/events/rpc", Field: "switch:0.output", Words: "output is true"},

@@ -21,14 +21,13 @@ func (p *Probe) Title() string {
 		value = cmp.Or(parts[2], value) // only the name tells the value from its namesakes
 	}
 	c := p.Check
-	class := ""
+	c.title = reading.ReadableName("", value, "") // see Match.label
 	if p.declarations != nil && p.isDeclared() {
-		class = p.declarations.Class(p.Field[0])
+		c.title = reading.ReadableName(owner, value, p.declarations.Class(p.Field[0]))
 		c.Is = cmp.Or(p.declarations.Meaning(p.Field[0], p.Is), p.Is)
 	} else if len(p.Field) <= 1 && !p.hasAnyField() {
 		c.Is = StateInWords(p.Subscribe, cmp.Or(p.Field...), p.Is)
 	}
-	c.title = reading.ReadableName(owner, value, class)
 	return owner + ": alert when " + c.Condition()
 }
 
