@@ -126,7 +126,7 @@ test('a home of 32 devices', async (t) => {
     await lacks(/probe|It is offline|None/i)
     assert.equal((await page.$$('.problem')).length, 8)
     assert.ok(await page.$eval('.problems', (it) => it.getBoundingClientRect().bottom <= innerHeight))
-    assert.ok(await page.$$eval('.names [data-end]', (all) => all.every((it) => it.clientHeight <= 1)))
+    assert.ok(await page.$$eval('.names [data-start]', (all) => all.every((it) => it.clientHeight <= 1)))
     await looksRight(page, 'home-now')
   })
 

@@ -51,10 +51,10 @@ const endIsVisible = (page, selector, end) =>
 
 /** The tooltips and the visible ends of the names that are shortened. @param {Page} page @param {string} selector */
 const shortened = (page, selector) =>
-  page.$$eval(`${selector} [data-end]`, (all) =>
+  page.$$eval(`${selector} [data-start]`, (all) =>
     all
       .filter((it) => it.clientHeight > 1)
-      .map((it) => [it.getAttribute('title'), getComputedStyle(it, '::after').content]),
+      .map((it) => [it.getAttribute('title'), getComputedStyle(it.children[0], '::before').content]),
   )
 
 test('long names and values', async (t) => {
@@ -86,8 +86,8 @@ test('long names and values', async (t) => {
 
   await t.test('Now shortens a name in the middle, and only if it does not fit', async () => {
     assert.deepEqual(await shortened(page, '.names'), [
-      [windows[0], '"sensor north"'],
-      [windows[1], '"sensor south"'],
+      [windows[0], '"…north"'],
+      [windows[1], '"…south"'],
     ])
     assert.deepEqual(await endIsVisible(page, '.names a', 'back door'), [true])
     const read = await page.accessibility.snapshot({
@@ -104,6 +104,16 @@ test('long names and values', async (t) => {
     await openView(page, 'devices')
     await showsAll(page, 'Line offline')
     await looksRight(page, 'layout-devices')
+  })
+
+  await t.test('the old will of a device that is online again is not shown', async () => {
+    const added = await asker(page)('/access/users', 'POST', { user: 'lamp', kind: 'app', plain: true })
+    const lamp = await connect(program.mqtt, 'lamp', { user: 'lamp', password: added.password })
+    t.after(() => lamp.socket.destroy())
+    lamp.publish('lamp/status', 'offline', true)
+    lamp.publish('lamp/uptime', '4711', true) // as unimportant as a status, so the list gets both
+    await showsAll(page, 'Uptime 4711')
+    assert.doesNotMatch(await textOf(page), /Status offline/)
   })
 })
 
@@ -128,8 +138,8 @@ test('long names of probes', async (t) => {
     await openView(page, 'probes')
     await showsAll(page, ...probes)
     assert.deepEqual(await shortened(page, '.probes'), [
-      [probes[0], '"to the north"'],
-      [probes[1], '"to the south"'],
+      [probes[0], '"…north"'],
+      [probes[1], '"…south"'],
     ])
     await looksRight(page, 'layout-probes')
   })
@@ -145,6 +155,6 @@ test('long names of probes', async (t) => {
     await page.setViewport({ width: 1280, height: 900 })
     await openView(page, 'devices')
     await showsAll(page, `heard by ${probes[0]}`)
-    assert.deepEqual((await shortened(page, '.listing'))[0], [probes[0], '"to the north"'])
+    assert.deepEqual((await shortened(page, '.listing'))[0], [probes[0], '"…north"'])
   })
 })

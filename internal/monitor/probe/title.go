@@ -9,14 +9,15 @@ import (
 )
 
 // generatedName finds the device and the value in a name that the operation watch-device has given to a rule.
-var generatedName = regexp.MustCompile(`^(.+?): (?:detectors|batteries|(.+) (?:is|above|below|out of range|not updated))(?: \d+)?$`)
+var generatedName = regexp.MustCompile(`^(.+): (?:detectors|batteries|(.+) (?:is|above|below|out of range|not updated))(?: \d+)?$`)
 
 // Title describes a rule with the label of its value, as in "Front door: alert when Contact is open". It starts with
 // the name of the rule if a user has chosen that.
 func (p *Probe) Title() string {
 	owner := p.Name
 	value := p.subject()
-	if parts := generatedName.FindStringSubmatch(p.Name); parts != nil && len(p.Field) <= 1 {
+	parts := generatedName.FindStringSubmatch(p.Name)
+	if parts != nil && len(p.Field) <= 1 && p.mayBeCalled(parts[2]) {
 		owner = parts[1]
 		value = cmp.Or(parts[2], value) // only the name tells the value from its namesakes
 	}
@@ -29,6 +30,15 @@ func (p *Probe) Title() string {
 		c.Is = StateInWords(p.Subscribe, cmp.Or(p.Field...), p.Is)
 	}
 	return owner + ": alert when " + c.Condition()
+}
+
+// mayBeCalled reports whether a value in the name of a rule fits what the rule checks. A user may have chosen a name
+// that only looks generated. The sensor may precede the value in either text.
+func (p *Probe) mayBeCalled(value string) bool {
+	if value == "" {
+		return p.hasAnyField()
+	}
+	return strings.HasSuffix(value, p.subject()) || strings.HasSuffix(p.subject(), value)
 }
 
 // StateInWords returns what a text stands for in an undeclared value, such as open for false, or else the text.

@@ -100,10 +100,18 @@ const uninterpreted = /\p{Cc}|^\{|^\d{9,}(\.\d+)?:/u
 /** @param {Value} it */
 export const isReading = (it) => !it.raw && !uninterpreted.test(it.value)
 
-/** The readings that say more than a device's state. "Offline" does so while the device is online. @param {Row} it */
+/** The usual last levels of the topic on which a device has its last will. */
+const willLevel = /(^|\/)(status|state|lwt|availability|online)$/i
+
+/** The readings that say more than a device's own state, as a router's line that is offline does. @param {Row} it */
 export function informativeValues(it) {
-  const ownState = isOnline(it) ? /^online$/i : /^(online|offline)$/i
-  return (it.latest ?? []).filter((value) => isReading(value) && !ownState.test(value.value))
+  /** @param {Value} value */
+  function isOwnState({ value, topic, path, key }) {
+    if (/^online$/i.test(value)) return true
+    const mayBeWill = !key && !path && willLevel.test(topic)
+    return /^offline$/i.test(value) && (!isOnline(it) || mayBeWill)
+  }
+  return (it.latest ?? []).filter((value) => isReading(value) && !isOwnState(value))
 }
 
 /** Whether a list must show the age of a value. @param {Value} it @param {Date} now */

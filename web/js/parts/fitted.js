@@ -8,12 +8,12 @@ import { h } from '../dom.js'
  * @param {string} text as `name` returns it
  */
 export function fitted(text) {
-  const at = text.search(/(?<= ).{1,16}$|.{0,8}$/u) // the last words, or else the last characters
-  const short = h('span', {
-    ariaHidden: 'true',
-    title: text,
-    'data-start': text.slice(0, at),
-    'data-end': text.slice(at),
-  })
-  return h('span.fitted', short, text)
+  const [end] = /(?<= ).{1,8}$/u.exec(text) ?? /.{0,8}$/u.exec(text) ?? [''] // the last word, if that is short
+  const start = text.slice(0, text.length - end.length)
+  const short = h(
+    'span',
+    { ariaHidden: 'true', title: text, 'data-start': start },
+    h('span', { 'data-end': end }),
+  )
+  return h('span.fitted', { dir: 'auto' }, short, text)
 }

@@ -9,9 +9,16 @@ const everywhere = ['', '0.0.0.0', '[::]']
 /** The titles of rules, by name. Alerts, silences and problems have only the name. @type {Map<string, string | undefined>} */
 const ruleTitles = new Map()
 
-/** A view that may name rules calls this before it draws. @param {{ probe: string, title?: string }[]} probes */
+/**
+ * A view that may name rules calls this before it draws. Rules with equal titles keep their names.
+ *
+ * @param {{ probe: string, title?: string }[]} probes one item for each probe and location
+ */
 export function noteTitles(probes = []) {
-  for (const it of probes) ruleTitles.set(it.probe, it.title)
+  for (const [title, same] of Map.groupBy(probes, (it) => it.title)) {
+    const isUnique = same.every((it) => it.probe === same[0].probe)
+    for (const it of same) ruleTitles.set(it.probe, isUnique ? title : undefined)
+  }
 }
 
 /**

@@ -623,7 +623,8 @@ const eventStates = {
  * @param {Answer<'/monitor/events'>['items'][number]} it
  */
 function eventText({ kind, state, probe, alert, notifiers = [], text }) {
-  if (state === 'delivered') return name(`A notification was delivered to ${notifiers.join(', ')}.`)
+  if (state === 'delivered')
+    return name(`A notification was delivered to ${notifiers.join(', ')}: ${text.split(':', 1)[0]}.`)
   const once = withoutClass(text.slice(0, 1000)).replace(/: (.+?)(?:\.\.\.|…)?; (?=\1)/, ': ')
   const subject = `${probe} (${alert})`
   if (kind !== 'alert' || !once.startsWith(subject)) return asSentence(name(once, 300))

@@ -1,5 +1,6 @@
 import { draw } from '../../js/dom.js'
 import { ruleButton } from '../../js/views/device-rule.js'
+import { noteTitles, probeTitle } from '../../js/parts/probe-name.js'
 import { equal } from './equal.js'
 
 /**
@@ -40,6 +41,13 @@ async function requests(type, usual_period) {
 const limit = { device: 'd', value: 'T', above: '8', for: '300s', replace: true }
 
 export default {
+  'rules with equal titles keep their names'() {
+    const title = 'modem: alert when Power is above 100'
+    noteTitles([{ probe: 'modem: power above', title }])
+    equal(probeTitle('modem: power above'), title)
+    noteTitles(['modem: power above', 'modem: apower above'].map((probe) => ({ probe, title })))
+    equal(probeTitle('modem: apower above'), 'modem: apower above')
+  },
   async 'a regular value also gets a rule on its absence, for three periods'() {
     const absence = { device: 'd', value: 'T', silent: '900s', replace: true }
     equal(await requests('user', 300), { sent: [limit, absence], offersSilence: true })
