@@ -24,7 +24,7 @@ func FilterOf(topic string) string { return sourceOf(topic).filter }
 
 // IsCommand reports whether a topic carries commands to a device.
 func IsCommand(topic string) bool {
-	levels := strings.Split(topic, "/")
+	levels := split(make([]string, 0, usualParts), topic, "/")
 	isVerb := func(level string) bool { return level == "set" || level == "get" || level == "command" }
 	isCall := strings.HasSuffix(topic, "/rpc") && !strings.HasSuffix(topic, shellyEvents)
 	return isCall || slices.Contains(levels, "cmnd") || slices.ContainsFunc(levels[max(1, len(levels)-2):], isVerb)
@@ -51,7 +51,7 @@ func (q Quantity) Name() string {
 	case rest == "alarm" && isShellyComponent(component): // as in smoke:0.alarm
 		return kind
 	}
-	return lastName(strings.Split(q.Field, "."), ".")
+	return lastName(split(make([]string, 0, usualParts), q.Field, "."), ".")
 }
 
 // Label is like Name, but includes the sensor if that is one of several, such as DS18B20-2.
@@ -62,6 +62,17 @@ func (q Quantity) Label() string {
 		return sensor + " " + q.Name()
 	}
 	return q.Name()
+}
+
+// usualParts is the number of levels of a topic, or of keys in a path, for which callers of split reserve stack space.
+const usualParts = 8
+
+// split is like strings.Split, but appends to parts, and so allocates nothing while they fit.
+func split(parts []string, text, separator string) []string {
+	for part := range strings.SplitSeq(text, separator) {
+		parts = append(parts, part)
+	}
+	return parts
 }
 
 // lastName returns the last part. An index stays with the name before it, as in relay/0.
@@ -103,7 +114,7 @@ func sourceOf(topic string) source {
 	if IsCommand(topic) {
 		return source{format: command, filter: topic}
 	}
-	levels := strings.Split(topic, "/")
+	levels := split(make([]string, 0, usualParts), topic, "/")
 	n := len(levels)
 	s := source{format: plain, filter: topic, last: levels[n-1]}
 	if n < 3 {

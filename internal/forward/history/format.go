@@ -1,6 +1,7 @@
 package history
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -106,21 +107,22 @@ func appendDetails(b []byte, r *Record) []byte {
 
 // byTopic returns the messages sorted by topic. The sort is stable.
 func byTopic(all []*Record) []*Record {
-	groups := map[string]*[]*Record{}
-	var group *[]*Record
-	for i, r := range all {
-		if i == 0 || r.Topic != all[i-1].Topic {
-			group = groups[r.Topic]
-		}
-		if group == nil {
-			group = new([]*Record)
-			groups[r.Topic] = group
-		}
-		*group = append(*group, r)
+	next := map[string]int32{} // first the number of a topic's messages, then the index for the next of them
+	for _, r := range all {
+		next[r.Topic]++
 	}
-	sorted := make([]*Record, 0, len(all))
-	for _, name := range slices.Sorted(maps.Keys(groups)) {
-		sorted = append(sorted, *groups[name]...)
+	topics := slices.AppendSeq(make([]string, 0, len(next)), maps.Keys(next))
+	slices.Sort(topics)
+	var start int32
+	for _, name := range topics {
+		count := next[name]
+		next[name] = start
+		start += count
+	}
+	sorted := make([]*Record, len(all))
+	for _, r := range all {
+		sorted[next[r.Topic]] = r
+		next[r.Topic]++
 	}
 	return sorted
 }
@@ -143,12 +145,14 @@ func encode(all []*Record, p progress) ([]byte, error) {
 		return nil, err
 	}
 	all = byTopic(all)
-	var file, list, text []byte
+	var blockBuffer bytes.Buffer // it grows in fewer steps than a slice
+	var list, text, packed []byte
+	var runs []run
 	var column [columns][]byte
 	var keys summary
 	blocks := uint64(0)
 	for ; len(all) > 0; blocks++ {
-		var runs []run
+		runs = runs[:0]
 		for last := new(Record); len(all) > 0 && len(column[payloads])+len(column[details]) < blockSize; last, all = all[0], all[1:] {
 			r := all[0]
 			if r.Topic != last.Topic {
@@ -167,15 +171,16 @@ func encode(all []*Record, p progress) ([]byte, error) {
 			column[details] = appendDetails(column[details], r)
 			column[payloads] = appendText(column[payloads], r.Payload)
 		}
-		offset := len(file)
+		offset := blockBuffer.Len()
 		plain := 0
 		for i := range column {
 			text = appendText(text[:0], column[i])
 			column[i] = column[i][:0]
-			file = z.EncodeAll(text, file)
+			packed = z.EncodeAll(text, packed[:0])
+			blockBuffer.Write(packed)
 			plain += len(text)
 		}
-		for _, n := range []int{len(file) - offset, plain, len(runs)} {
+		for _, n := range []int{blockBuffer.Len() - offset, plain, len(runs)} {
 			list = binary.AppendUvarint(list, uint64(n))
 		}
 		for _, r := range runs {
@@ -184,6 +189,7 @@ func encode(all []*Record, p progress) ([]byte, error) {
 	}
 	text = binary.AppendVarint(binary.AppendUvarint(appendText(text[:0], p.incarnation), p.mark.Position), p.mark.Millis)
 	text = append(binary.AppendUvarint(text, blocks), list...)
+	file := blockBuffer.Bytes()
 	offset := len(file)
 	file = z.EncodeAll(text, keys.appendTo(file))
 	file = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(file, uint32(len(file)-offset)), uint32(len(text)))

@@ -62,6 +62,7 @@ type lane struct {
 	senders      map[string]*backlog
 	topics       map[[2]string]*run // by client and topic
 	bytes, limit int
+	lastSenders  int       // how many senders waited when the lane was last parsed; the next maps start with that size
 	exhausted    bool      // messages wait for credit
 	missed       time.Time // when the last message of a topic was dropped
 	overrun      time.Time // when the only message of a sender was dropped
@@ -174,6 +175,7 @@ func (t *Table) parseLane(l *lane, floor time.Duration) {
 	in := &t.inbox
 	in.mu.Lock()
 	defer in.mu.Unlock()
+	l.lastSenders = len(l.senders)
 	for left := len(l.topics); left > 0 && len(l.turns) > 0 && in.credit > floor; left-- {
 		messages, thinned := l.next()
 		in.mu.Unlock()
@@ -328,8 +330,8 @@ func (l *lane) runOf(m *Message) *run {
 		return r
 	}
 	if l.topics == nil {
-		l.topics = map[[2]string]*run{}
-		l.senders = map[string]*backlog{}
+		l.topics = make(map[[2]string]*run, l.lastSenders)
+		l.senders = make(map[string]*backlog, l.lastSenders)
 	}
 	from := l.senders[m.Client]
 	if from == nil {

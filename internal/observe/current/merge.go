@@ -165,19 +165,19 @@ func HasValues(topic string, size int) bool {
 	return !strings.Contains(topic, "/discover")
 }
 
-// parse returns the entries that a message gives.
-func parse(m *numbered) (all []entry) {
+// parse appends the entries that a message gives.
+func parse(all []entry, m *numbered) []entry {
 	topic := strings.Clone(m.Topic)
 	place := entry{millis: m.Millis, number: m.number, source: m.Source}
 	if reading.IsCommand(topic) {
-		return nil
+		return all
 	}
 	if len(m.Payload) == 0 {
-		return []entry{place.as(isCleared, topic)}
+		return append(all, place.as(isCleared, topic))
 	}
 	values, err := reading.Report(topic, m.Payload)
 	if err != nil {
-		return nil
+		return all
 	}
 	var hasThermometer, hasSensor bool
 	for v := range values {
@@ -211,7 +211,7 @@ func ValuesIn(m Message) (all []Value) {
 		return nil
 	}
 	g := group{filter: reading.FilterOf(m.Topic)}
-	for _, e := range parse(&numbered{Message: m}) {
+	for _, e := range parse(nil, &numbered{Message: m}) {
 		if e.kind <= isUnclear {
 			all = append(all, ValueAt(g.reading(&e), m.Millis))
 		}
@@ -231,11 +231,16 @@ func ValueAt(r reading.Reading, millis int64) Value {
 // isOnBus reports whether a field belongs to one of Tasmota's DS18x20 thermometers.
 func isOnBus(field string) bool { return strings.HasPrefix(field, "DS18") }
 
+// usualEntries is the number of entries of a message that merge collects without an allocation.
+const usualEntries = 32
+
 // merge parses a message, and keeps what is newer than the table. thinned says that other messages were skipped. merge
 // returns how long it took to run templates and to make room, which the size of the message does not limit.
 func (t *Table) merge(m *numbered, from Sender, thinned bool) time.Duration {
 	declared, took := t.interpret(m, from, nil)
-	return took + t.insert(m, append(parse(m), declared...), from, thinned)
+	buffer := t.buffers.Get().(*[usualEntries]entry)
+	defer t.buffers.Put(buffer)
+	return took + t.insert(m, append(parse(buffer[:0], m), declared...), from, thinned)
 }
 
 func (t *Table) insert(m *numbered, entries []entry, from Sender, thinned bool) time.Duration {

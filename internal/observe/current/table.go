@@ -71,6 +71,7 @@ type Table struct {
 	o       Options
 	inbox   inbox
 	changed chan struct{} // has a value if the result of Memos has changed
+	buffers sync.Pool     // of *[usualEntries]entry, for merge
 
 	mu         sync.Mutex        // guards the fields below
 	groups     map[string]*group // by reading.Quantity.Filter
@@ -109,6 +110,7 @@ func New(o Options) *Table {
 		o: o, changed: make(chan struct{}, 1), groups: map[string]*group{}, senders: map[Sender]*sender{},
 		alarms: map[reading.Quantity]alarm{}, remembered: map[*group]bool{}, declared: map[string]*group{},
 	}
+	t.buffers.New = func() any { return new([usualEntries]entry) }
 	t.inbox.init(o.Bytes / 16)
 	return t
 }
