@@ -84,8 +84,8 @@ type Setup struct {
 	Loops int
 	// Users is the number of users. With any, clients need a password.
 	Users int
-	// Rules, History and Init are those of the Load.
-	Rules, History, Init bool
+	// Rules, History, Init and NoHistory are those of the Load.
+	Rules, History, Init, NoHistory bool
 	// BridgeTo is the address of a broker to which it bridges all messages with MQTT 5.
 	BridgeTo string
 	// FarEnd says that it is that broker. It keeps its default window then, as one in other hands would.
@@ -139,6 +139,9 @@ func Myelin(path string) Broker {
 			}
 			if s.Init {
 				argv = append(argv, "--init", "--tls-authority=false", "--http-authority=false")
+			}
+			if s.NoHistory {
+				argv = append(argv, "--history-topics", "unused") // a flag cannot empty the list
 			}
 			if s.BridgeTo != "" {
 				file, err := s.configured(path, `bridges: [{name: bench, url: "tcp://`+s.BridgeTo+`", out: ["bench/#"]}]`)

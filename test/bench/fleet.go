@@ -16,8 +16,10 @@ func fleetLoads() []Load {
 	paced := full
 	paced.Rate = 10_000
 	all := []Load{
-		{Name: "fleet-paced", Title: "10,000 devices, 10,000/s", Goal: 1, Plan: paced, Figures: latencies},
+		{Name: "fleet-paced", Title: "10,000 devices, 10,000/s", Goal: 1, Plan: paced},
 		{Name: "fleet", Title: "10,000 devices, full speed", Goal: 0.71, Plan: full},
+		withoutHistory("fleet-lean-paced", "10,000 devices, 10,000/s, generated configuration without the history", paced),
+		withoutHistory("fleet-lean", "10,000 devices, full speed, generated configuration without the history", full),
 		generated("fleet-init-paced", "10,000 devices, 10,000/s, generated configuration", paced),
 		generated("fleet-init", "10,000 devices, full speed, generated configuration", full),
 	}
@@ -26,8 +28,18 @@ func fleetLoads() []Load {
 		if all[i].Init {
 			all[i].Trial = trySettled
 		}
+		if all[i].Plan.Rate > 0 {
+			all[i].Figures = latencies
+		}
 	}
 	return all
+}
+
+// withoutHistory returns a load on the generated configuration, in which Myelin stores as little as the other brokers.
+func withoutHistory(name, title string, plan load.Plan) Load {
+	l := generated(name, title, plan)
+	l.NoHistory = true
+	return l
 }
 
 // trySettled is tryRules with more time. Myelin begins by parsing the values of each device, and catches up with the

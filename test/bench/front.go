@@ -12,9 +12,12 @@ type frontRow struct {
 
 var frontRows = []frontRow{
 	{load: "fleet-paced", title: "10,000 devices at 10,000 messages/s: CPU time per message"},
-	{load: "fleet", title: "10,000 devices at full speed"},
-	{load: "fleet-init-paced", title: "10,000 devices at 10,000 messages/s, with the generated configuration"},
-	{load: "fleet-init", title: "10,000 devices at full speed, with the generated configuration"},
+	{load: "fleet-lean-paced", title: "the same with TLS, without the history"},
+	{"fleet-lean-paced", "… 99th percentile of latency", "p99", inMilliseconds},
+	{load: "fleet-lean", title: "… CPU time at full speed"},
+	{load: "fleet-init-paced", title: "the same with TLS and the history"},
+	{"fleet-init-paced", "… 99th percentile of latency", "p99", inMilliseconds},
+	{load: "fleet-init", title: "… CPU time at full speed"},
 	{load: "p2p-q1", title: "batched: 100 publishers at full speed, with 20 messages in flight each"},
 	{"storm-rsa", "10,000 devices reconnect at once over TLS, with an RSA key", "seconds", stormTime},
 	{"quiet", "memory at rest", "resident", withUnit(" MiB")},
@@ -42,6 +45,8 @@ func (r *Report) front() string {
 func withUnit(unit string) func(float64) string {
 	return func(v float64) string { return number(v) + unit }
 }
+
+func inMilliseconds(microseconds float64) string { return number(microseconds/1000) + " ms" }
 
 // stormTime formats the duration of a storm, which ends at its limit even if devices are missing.
 func stormTime(seconds float64) string {

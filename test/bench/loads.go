@@ -13,19 +13,20 @@ import (
 
 // Load is one thing to measure: a plan of package load, or a Trial, which does more than one of them.
 type Load struct {
-	Name    string // how -run finds it
-	Title   string // its name in the tables
-	Version packet.Version
-	Plan    load.Plan // without durations
-	Trial   func(*trial) error
-	TLS     bool
-	RSA     bool // the broker's key is RSA-2048 instead of ECDSA P-256
-	Users   int  // how many have a password
-	Rules   bool // access rules apply to them
-	History bool // Myelin keeps all messages
-	Init    bool // Myelin has the generated configuration
-	Keep    bool // sessions have to outlive the broker's process, as far as it can do that
-	Fleet   bool // the clients are spread over many IP addresses
+	Name      string // how -run finds it
+	Title     string // its name in the tables
+	Version   packet.Version
+	Plan      load.Plan // without durations
+	Trial     func(*trial) error
+	TLS       bool
+	RSA       bool // the broker's key is RSA-2048 instead of ECDSA P-256
+	Users     int  // how many have a password
+	Rules     bool // access rules apply to them
+	History   bool // Myelin keeps all messages
+	Init      bool // Myelin has the generated configuration
+	NoHistory bool // with Init: the history records nothing
+	Keep      bool // sessions have to outlive the broker's process, as far as it can do that
+	Fleet     bool // the clients are spread over many IP addresses
 
 	// Loops is the number of Myelin's event loops and of FlashMQ's threads. The brokers then share all cores with the
 	// generator. 0 means one loop on a core of its own.

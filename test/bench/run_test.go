@@ -47,7 +47,8 @@ func TestMyelin(t *testing.T) {
 		switch l.Name {
 		case "p2p-q0-tls", "durable", "paced", "subs", "bridge-myelin", "monitor-1000",
 			"store-q1", "store-alone", "heavy-sessions", "heavy-retained", "users-login", "users-roles", "users-million",
-			"wildcards", "secured", "init", "recorded", "quiet", "history-full", "loops-4-q1", "fleet", "fleet-init-paced":
+			"wildcards", "secured", "init", "recorded", "quiet", "history-full", "loops-4-q1", "fleet", "fleet-init-paced",
+			"fleet-lean-paced":
 			loads = append(loads, small(l))
 		}
 	}
