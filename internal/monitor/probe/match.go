@@ -69,7 +69,7 @@ func (m Match) Readable() string {
 		if strings.Contains(m.Words, " has been ") { // the value is good again
 			text = hazard + " was detected"
 		}
-		// A declared value has no class here if its device has several of that class, so only its name tells them apart.
+		// The class is empty if the device has several values of that class. Only their names tell them apart.
 		if parts != nil && m.Key != "" && m.class == "" {
 			if label := m.label(parts[2]); label != hazard {
 				text += " (" + label + ")"

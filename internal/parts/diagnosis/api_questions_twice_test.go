@@ -186,7 +186,10 @@ func TestWhyOfAClientThatIsBack(t *testing.T) {
 	}
 	invalid := func(a *actor) { a.sendBytes("\x30\x05\x00\x03b/+") }
 	checkAnswers(t, []wholeAnswer{
-		{name: "broken", play: after((*actor).drop, 0), reasons: "delivered, subscribed, reconnected", fact: `^Messages are being.*once in the.*dropped`},
+		{
+			name: "broken", play: after((*actor).drop, 0), reasons: "delivered, subscribed, reconnected",
+			fact: `^Messages are being.*once in the.*dropped`,
+		},
 		{name: "left", play: after((*actor).disconnect, 0), reasons: "delivered, subscribed, reconnected", fact: `a DISCONNECT`},
 		{name: "thrown out", play: after(invalid, time.Second), reasons: "delivered, disconnected, subscribed", fact: `client once.*again`},
 		{name: "long ago", play: after((*actor).drop, 2*time.Hour), reasons: "delivered, subscribed"},
