@@ -5,6 +5,7 @@ import { createServer } from 'node:http'
 import { test } from 'node:test'
 import { asker, click, looksRight, openView, showsAll, visit } from './browser.js'
 import { connect } from './mqtt.js'
+import { userAdder } from './users.js'
 import { freePort, Program, until } from './program.js'
 
 /** Discovered classes, each with its state, the words to offer, and the raw value of the first word. */
@@ -45,13 +46,7 @@ test('the words of alerts', async (t) => {
   const program = await Program.init('tcp')
   const page = await visit(t, program)
   const ask = asker(page)
-  /** @param {string} user @param {string} kind */
-  async function add(user, kind) {
-    const { password } = await ask('/access/users', 'POST', { user, kind, plain: true })
-    const client = await connect(program.mqtt, user, { user, password })
-    t.after(() => client.socket.destroy())
-    return client
-  }
+  const add = userAdder(t, program, page)
   await addPhone(t, ask) // otherwise saving the first rule opens a further dialog
 
   const gateway = await add('zigbee', 'zigbee2mqtt')

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { asker, looksRight, openView, showsAll, textOf, visit } from './browser.js'
-import { connect } from './mqtt.js'
+import { userAdder } from './users.js'
 import { Program, until } from './program.js'
 
 /** The Zigbee devices, and what they report. */
@@ -33,13 +33,7 @@ test('labels and words', async (t) => {
   const program = await Program.init('tcp')
   const page = await visit(t, program)
   const ask = asker(page)
-  /** @param {string} user @param {string} kind */
-  async function add(user, kind) {
-    const { password } = await ask('/access/users', 'POST', { user, kind, plain: true })
-    const client = await connect(program.mqtt, user, { user, password })
-    t.after(() => client.socket.destroy())
-    return client
-  }
+  const add = userAdder(t, program, page)
 
   const gateway = await add('zigbee', 'zigbee2mqtt')
   const list = Object.keys(zigbee).map((name) => ({ friendly_name: name, definition: {} }))
@@ -140,13 +134,7 @@ test('a label keeps what tells a value from the others', async (t) => {
   const program = await Program.init('tcp')
   const page = await visit(t, program)
   const ask = asker(page)
-  /** @param {string} user */
-  async function add(user) {
-    const { password } = await ask('/access/users', 'POST', { user, kind: 'app', plain: true })
-    const client = await connect(program.mqtt, user, { user, password })
-    t.after(() => client.socket.destroy())
-    return client
-  }
+  const add = userAdder(t, program, page)
   const cellar = await add('cellar')
   for (const [i, [component, name, kind, state]] of [
     ['sensor', 'Status', 'enum', 'error'],

@@ -4,20 +4,14 @@ import { once } from 'node:events'
 import { createServer } from 'node:net'
 import { test } from 'node:test'
 import { asker, click, looksRight, openView, showsAll, textOf, visit } from './browser.js'
-import { connect } from './mqtt.js'
+import { userAdder } from './users.js'
 import { freePort, Program, until } from './program.js'
 
 test('sentences in Monitor', async (t) => {
   const program = await Program.init('tcp')
   const page = await visit(t, program)
   const ask = asker(page)
-  /** @param {string} user @param {string} kind */
-  async function add(user, kind) {
-    const { password } = await ask('/access/users', 'POST', { user, kind, plain: true })
-    const client = await connect(program.mqtt, user, { user, password })
-    t.after(() => client.socket.destroy())
-    return client
-  }
+  const add = userAdder(t, program, page)
   /** @param {string} name @param {object} settings */
   const addProbe = (name, settings) =>
     ask('/monitor/stored-probes', 'POST', { name, interval: '1s', ...settings })
