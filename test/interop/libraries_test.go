@@ -162,11 +162,11 @@ type slowHandler struct {
 func (h slowHandler) checkWindow(c *libraryClient) {
 	backlog := numbered(200)
 	c.send(h.qos, slices.Repeat([]string{"sleep " + h.seconds}, h.messages)...)
-	c.send(h.qos, "subscribe "+c.id+"/other")
+	c.send(h.qos, "publish $SYS/denied") // see queuedForSlowHandler
 	c.send(h.qos, backlog...)
 	c.start()
-	succeed(c.t, c.expect(backlog, "connected", "suback"))
-	ahead := slices.Index(c.seen, "suback") - 1 // without "connected"
+	succeed(c.t, c.expect(backlog, "connected", "puback"))
+	ahead := slices.Index(c.seen, "puback") - 1 // without "connected"
 	if ahead > 2*defaultWindow {
 		c.t.Errorf("an answer waits behind %d messages, want at most %d", ahead, 2*defaultWindow)
 	}
