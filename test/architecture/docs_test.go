@@ -104,7 +104,7 @@ func TestHeadlineFigures(t *testing.T) {
 
 // TestChangesHaveLinks: each item of the changelog and each step of an upgrade links to the page that describes it.
 func TestChangesHaveLinks(t *testing.T) {
-	for _, name := range []string{"CHANGELOG.md", "docs/reference/upgrade.md"} {
+	for _, name := range []string{"CHANGELOG.md", "docs/reference/upgrade.md", "docs/reference/upgrade-previews.md"} {
 		text, err := fs.ReadFile(repository, name)
 		if err != nil {
 			t.Fatal(err)

@@ -157,20 +157,24 @@ func matchesChange(pattern, change string) bool {
 	return regexp.MustCompile("(?s)^" + strings.ReplaceAll(regexp.QuoteMeta(pattern), "…", ".*") + "$").MatchString(change)
 }
 
-// TestSceneDifferencesAreInGuide checks that each intended difference has its line in the upgrade guide.
+// TestSceneDifferencesAreInGuide checks that each intended difference has its line on a page of the upgrade guide.
 func TestSceneDifferencesAreInGuide(t *testing.T) {
-	text, err := os.ReadFile("../../docs/reference/upgrade.md")
-	if err != nil {
-		t.Fatal(err)
+	var text string
+	for _, page := range []string{"upgrade.md", "upgrade-previews.md"} {
+		content, err := os.ReadFile("../../docs/reference/" + page)
+		if err != nil {
+			t.Fatal(err)
+		}
+		text += string(content)
 	}
 	for _, d := range intendedDifferences {
-		row := regexp.MustCompile(`\| ([^|]+) \| ` + d.release + ` \|`).FindStringSubmatch(string(text))
+		row := regexp.MustCompile(`\| ([^|]+) \| ` + d.release + ` \|`).FindStringSubmatch(text)
 		if row == nil {
 			t.Fatalf("the table of the upgrade guide lacks %s", d.release)
 		}
 		heading := "## From " + row[1] + " or earlier"
-		_, section, _ := strings.Cut(string(text), heading)
-		section, _, _ = strings.Cut(section, "\n## ")
+		_, section, _ := strings.Cut(text, heading)
+		section, _, _ = strings.Cut(section, "\n#") // the next heading, or the title of the next page
 		if d.reason == "" || d.guide == "" || !strings.Contains(section, d.guide) {
 			t.Errorf("%q: want a reason, and the words %q below %q in the upgrade guide", d.changes, d.guide, heading)
 		}
