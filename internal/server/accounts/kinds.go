@@ -116,7 +116,8 @@ func (d *draft) addKindRole(name string) error {
 	if err != nil || k.Name != name || d.Role(k.Name) != nil || d.s.fileOfRole(k.Name) != "" {
 		return nil
 	}
-	if name == "app" || name == "shelly" { // in released versions these are ordinary names
+	// These names were ordinary role names in an earlier release, so a user may hold them already. Add every new kind.
+	if name == "app" || name == "shelly" {
 		if user := d.holder(name); user != "" {
 			return refuse(ErrConflict, "give that user other roles, or add the role with `myelin ctl role set`",
 				"the user %q has a role %s that does not exist, and would get the rules of this kind", user, name)

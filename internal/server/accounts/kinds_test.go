@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -175,15 +176,22 @@ func TestReleasedNamesGetANote(t *testing.T) {
 	}
 }
 
+// TestALostRoleDoesNotBecomeThatOfAKind checks that a user with an undefined role gains no permissions from a kind of
+// the same name. It covers every kind that was added after stored users were first released.
 func TestALostRoleDoesNotBecomeThatOfAKind(t *testing.T) {
-	for _, role := range []string{"app", "shelly"} {
+	originalKinds := []string{"tasmota", "esphome", "zigbee2mqtt", "home-assistant", "other"} // never add to this list
+	for _, kind := range Kinds() {
+		role := kind.Name
+		if slices.Contains(originalKinds, role) {
+			continue
+		}
 		k := open(t, "roles: ["+role+"]\nrules: [{allow: subscribe, roles: ["+role+"], topics: [news]}]")
 		k.must(k.user("ada", "", Fields{Roles: []string{role}}))
 		k.o.Rules.Set(nil, false)
 		k.must(k.SetUser(t.Context(), Actor{}, "ada", 0, Fields{Plain: new(true)}))
 		k.may("ada publish ada/x no")
 		if err := k.user("bob", role, Fields{}); !errors.Is(err, ErrConflict) {
-			t.Errorf("another user of the kind %s: got %v, want a conflict", role, err)
+			t.Errorf("another user of the kind %s: got %v, want a conflict; add the kind to the check in addKindRole", role, err)
 		}
 		k.may("ada publish ada/x no")
 	}
