@@ -60,7 +60,7 @@ func DropReasons() []DropReason {
 
 // recordDrop counts a message that the session s has lost, and emits an event for the loss. Only the first loss per
 // connection and reason is logged. s is nil if the loss affects no particular session; such losses are logged once per
-// hour. The caller may hold any lock.
+// hour. The caller may hold a session's lock, but none of the registry's.
 func (b *Broker) recordDrop(s *session, m *packet.Publish, why DropReason) {
 	b.countForwardDrop(s, why)
 	b.countDrop(event.Lost, s, m, why, "")

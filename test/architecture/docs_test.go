@@ -148,6 +148,22 @@ func TestArchitectureNamesFiles(t *testing.T) {
 	}
 }
 
+// TestDesignNotesNameFiles checks that the source files that a DESIGN.md names exist in its package.
+func TestDesignNotesNameFiles(t *testing.T) {
+	packageFile := regexp.MustCompile("`([a-z][\\w*]*\\.go)`")
+	for name, text := range filesOf(t, ".md") {
+		if path.Base(name) != "DESIGN.md" {
+			continue
+		}
+		for _, m := range packageFile.FindAllStringSubmatch(text, -1) {
+			found, err := fs.Glob(repository, path.Join(path.Dir(name), m[1]))
+			if err != nil || len(found) == 0 {
+				t.Errorf("%s names %s, which does not exist", name, m[1])
+			}
+		}
+	}
+}
+
 // filesOf reads the files of the repository that have these suffixes, except test data.
 func filesOf(t *testing.T, endings ...string) map[string]string {
 	t.Helper()

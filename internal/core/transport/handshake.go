@@ -12,7 +12,7 @@ import (
 // This file takes a TLS handshake from its first record, through the queue and its own goroutine, to its result.
 
 const (
-	maxInbox = 32 << 10 // maximum amount of data waiting for a running handshake
+	maxInbox = 32 << 10 // reading stops when this much data waits for a running handshake
 
 	// noticeableDelay is the wait for a handshake slot from which a client may give up because of that wait.
 	noticeableDelay = time.Second

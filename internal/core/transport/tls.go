@@ -11,8 +11,8 @@ import (
 )
 
 // tlsConn is the TLS layer of a connection. It is also the net.Conn of its tls.Conn: Read returns data that the owner
-// has read from the socket, and Write appends to the ciphertext that the writer sends. Only the owner uses the
-// descriptor. A handshake runs in its own goroutine and works on memory only.
+// has read from the socket, and Write appends to the ciphertext that the writer sends. Only the owner and the
+// writer use the descriptor. A handshake runs in its own goroutine and works on memory only.
 type tlsConn struct {
 	tc *tls.Conn
 	c  *Conn
@@ -40,7 +40,7 @@ type tlsConn struct {
 	// Used by the writer only.
 	sendCloseNotify bool // close_notify must be sent now
 
-	mu      sync.Mutex // always locked last
+	mu      sync.Mutex // locked after Conn.mu; Write takes the mailbox's lock while holding it
 	wire    []byte     // ciphertext in the order of encryption
 	sending []byte     // the part that the writer is sending, which precedes wire
 	hs      *handshake // nil after the owner has handled the end of the handshake

@@ -344,8 +344,8 @@ func FuzzFrame(f *testing.F) {
 	})
 }
 
-// The logs in testdata have random blocks of each format, each after its length. Every release must make the same rows
-// of them, or nodes of different releases disagree. Never change the files or the hashes.
+// The logs in testdata have random blocks of formats 1 and 2, each after its length. Every release must make the same
+// rows of them, or nodes of different releases disagree. Never change the files or the hashes.
 func TestFormats(t *testing.T) {
 	for name, want := range map[string]string{
 		"format1.log": "b3c89bcc307892aa727ff880cd075d88", "format2.log": "6ccfd95ee863e580088401b1913adf5d",
