@@ -61,7 +61,7 @@ check:
 test:
 	$(call run-tests,$(COMPILER_GC),$(if $(filter file,$(origin PACKAGES)),$(LONG_SUITES)))
 
-## run all Go tests with all their cases; fail if a needed program is missing
+## like test, with the long suites and all cases; fail if a program is missing
 ## EXCEPT=test/install skips a package
 test-long:
 	$(call run-tests,MYELINTEST_LONG=1,$(EXCEPT))
