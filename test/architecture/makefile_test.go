@@ -7,10 +7,12 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 func TestMakeSelectsAToolchainOnlyIfGoIsTooNew(t *testing.T) {
-	needMake(t)
+	need.Program(t, "make")
 	for version, wantOther := range map[string]bool{
 		"go1.26.0": false, "go1.27.30": false, "go1.28rc1": true, "go1.28.0": true, "devel go1.30-0a1b2c": true,
 	} {
@@ -30,7 +32,7 @@ func TestMakeSelectsAToolchainOnlyIfGoIsTooNew(t *testing.T) {
 
 // TestMakeHelp checks that `make help` fits a terminal, and lists the targets that CONTRIBUTING.md recommends.
 func TestMakeHelp(t *testing.T) {
-	needMake(t)
+	need.Program(t, "make")
 	// Go's test cache does not see the files that a child process reads.
 	readDocument(t, "Makefile")
 	readDocument(t, "tools/help.awk")
@@ -54,12 +56,5 @@ func TestMakeHelp(t *testing.T) {
 				t.Errorf("CONTRIBUTING.md names the target %s, which make help does not list", target)
 			}
 		}
-	}
-}
-
-func needMake(t *testing.T) {
-	t.Helper()
-	if _, err := exec.LookPath("make"); err != nil {
-		t.Skip("make is not installed")
 	}
 }
