@@ -15,7 +15,6 @@ var (
 	fenced       = regexp.MustCompile("(?ms)^```.*?^```")
 	notInAnchor  = regexp.MustCompile(`[^\p{L}\p{N}_ -]`)
 	document     = regexp.MustCompile(`\bdocs/[\w/-]+\.md\b`)
-	headline     = regexp.MustCompile(`^ ([\d.,]+(?:×| µs)?)(?: s| MiB| B)? $`) // a cell of a table
 	sourceFile   = regexp.MustCompile("`([a-z][\\w/-]*\\.go)`")
 )
 
@@ -76,40 +75,10 @@ func TestNamedDocumentsExist(t *testing.T) {
 	}
 }
 
-// TestHeadlineFigures: the figures in README.md are those of the benchmarks.
-func TestHeadlineFigures(t *testing.T) {
-	readme, err := fs.ReadFile(repository, "README.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	benchmarks, err := fs.ReadFile(repository, "docs/reference/benchmarks.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	figures := 0
-	for cell := range strings.SplitSeq(string(readme), "|") {
-		figure := headline.FindStringSubmatch(cell)
-		if figure == nil {
-			continue
-		}
-		figures++
-		if !strings.Contains(string(benchmarks), "| "+figure[1]+" |") {
-			t.Errorf("README.md has the figure %s, which the benchmarks do not have: run make bench", figure[1])
-		}
-	}
-	if figures == 0 {
-		t.Error("README.md has no figures")
-	}
-}
-
 // TestChangesHaveLinks: each item of the changelog and each step of an upgrade links to the page that describes it.
 func TestChangesHaveLinks(t *testing.T) {
 	for _, name := range []string{"CHANGELOG.md", "docs/reference/upgrade.md", "docs/reference/upgrade-previews.md"} {
-		text, err := fs.ReadFile(repository, name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		changes := regexp.MustCompile(`(?m)^- .*`).FindAllString(string(text), -1)
+		changes := regexp.MustCompile(`(?m)^- .*`).FindAllString(readDocument(t, name), -1)
 		if len(changes) == 0 {
 			t.Errorf("%s has no changes, want a list", name)
 		}
@@ -137,11 +106,7 @@ func TestIndexListsPages(t *testing.T) {
 
 // TestArchitectureNamesFiles: the source files that ARCHITECTURE.md names exist.
 func TestArchitectureNamesFiles(t *testing.T) {
-	text, err := fs.ReadFile(repository, "ARCHITECTURE.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, m := range sourceFile.FindAllStringSubmatch(string(text), -1) {
+	for _, m := range sourceFile.FindAllStringSubmatch(readDocument(t, "ARCHITECTURE.md"), -1) {
 		if _, err := fs.Stat(repository, m[1]); err != nil {
 			t.Errorf("ARCHITECTURE.md names %s, which does not exist", m[1])
 		}
@@ -190,4 +155,13 @@ func filesOf(t *testing.T, endings ...string) map[string]string {
 		t.Fatalf("found only %d files", len(all))
 	}
 	return all
+}
+
+func readDocument(t *testing.T, name string) string {
+	t.Helper()
+	text, err := fs.ReadFile(repository, name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
 }

@@ -2,12 +2,33 @@ package architecture
 
 import (
 	"fmt"
-	"io/fs"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
 )
+
+var headline = regexp.MustCompile(`^ ([\d.,]+(?:×| µs)?)(?: s| MiB| B)? $`) // a cell of a table
+
+// TestHeadlineFigures: the figures in README.md are those of the benchmarks.
+func TestHeadlineFigures(t *testing.T) {
+	benchmarks := readDocument(t, "docs/reference/benchmarks.md")
+	figures := 0
+	for cell := range strings.SplitSeq(readDocument(t, "README.md"), "|") {
+		figure := headline.FindStringSubmatch(cell)
+		if figure == nil {
+			continue
+		}
+		figures++
+		if !strings.Contains(benchmarks, "| "+figure[1]+" |") {
+			t.Errorf("README.md has the figure %s, which the benchmarks do not have: run make bench", figure[1])
+		}
+	}
+	if figures == 0 {
+		t.Error("README.md has no figures")
+	}
+}
 
 // TestRatiosToRabbitMQ checks that the ratios in README.md follow from the table in the benchmarks.
 func TestRatiosToRabbitMQ(t *testing.T) {
@@ -59,13 +80,4 @@ func parseResult(t *testing.T, cell string) float64 {
 		t.Fatal(err)
 	}
 	return result
-}
-
-func readDocument(t *testing.T, name string) string {
-	t.Helper()
-	text, err := fs.ReadFile(repository, name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text)
 }
