@@ -107,7 +107,9 @@ func appendDetails(b []byte, r *Record) []byte {
 
 // byTopic returns the messages sorted by topic. The sort is stable.
 func byTopic(all []*Record) []*Record {
-	next := map[string]int32{} // first the number of a topic's messages, then the index for the next of them
+	// This is a counting sort. The map first counts each topic's messages. The counts are then replaced by the index in
+	// the result at which the topic's next message goes.
+	next := map[string]int32{}
 	for _, r := range all {
 		next[r.Topic]++
 	}
