@@ -23,14 +23,15 @@ const (
 	format11 = 11 // an outage pauses the grace period, and properties count as retained bytes
 	format13 = 13 // large records in parts, and the password hashes of EMQX
 	format14 = 14 // quotas, withdrawals, removed devices, and byte counts in presence messages
+	format15 = 15 // one delivery for each subscription identifier
 
 	// format is the newest format.
-	format = format14
+	format = format15
 	// oldestServedFormat is the oldest format in which a node accepts clients. It only replays the formats before that.
 	oldestServedFormat = format13
 )
 
-var knownFormats = []uint8{format1, format5, format7, format9, format11, format13, format14}
+var knownFormats = []uint8{format1, format5, format7, format9, format11, format13, format14, format15}
 
 // checkFormat returns an error unless this program can replay the format.
 func checkFormat(found uint8) error {
