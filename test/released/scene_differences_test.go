@@ -16,38 +16,7 @@ type difference struct {
 	changes []string // as TestScene reports them; … stands for any text
 }
 
-var intendedDifferences = []difference{
-	{
-		reason:  "a large window makes a slow handler miss its PINGRESP, and lose its messages",
-		guide:   "now start with 20 messages in flight",
-		changes: []string{"client show porch: [porch].limits[default_inflight] was nothing, is a row"},
-	},
-	{
-		reason:  "a crash must not bring back a retained state that is a minute old",
-		guide:   "`disk.save_interval` now defaults to 5 seconds",
-		changes: []string{"broker config: [disk.save_interval].… was '1m', is '5s'"},
-	},
-	{
-		reason:  "a fixed size limit deletes messages that history.keep promises",
-		guide:   "`history.max_size` now defaults to 0",
-		changes: []string{"broker config: [history.max_size].… was '1GiB', is '0'"},
-	},
-	{
-		reason:  "the former steps could send an empty message to a command topic",
-		guide:   "follows the `removal` field of a device",
-		changes: []string{"device show ….removal[…"},
-	},
-	{
-		reason:  "after a restart, the advice for a refused client was to check the firewall",
-		guide:   "expect failures from before a restart",
-		changes: []string{"why --client backup: [#1].reasons[…"},
-	},
-	{
-		reason:  "the printed test command was denied for a user with its own role",
-		guide:   "a topic that the user's roles allow",
-		changes: []string{"device show porch: [porch].settings.settings was …/devices/porch/hello…, is …/porch/hello…"},
-	},
-}
+var intendedDifferences = []difference{}
 
 // newSetting is a change that needs no reason, like a new field.
 const newSetting = "broker config: […] was nothing, is a row"
