@@ -4,7 +4,7 @@
 # the last release.
 set -eu
 cd "$(dirname "$0")/../.."
-released=b18af3c9
+released=531cb34d
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
