@@ -55,16 +55,18 @@ func (c *catchUp) noteLeaving(m *packet.Publish) {
 func (f *flow) admitRetained(t *transfer, m *forward.Message, local string) bool {
 	l := f.link
 	c := &l.catchUp
-	mayBeQueued := f.from.mayHaveQueued(t.Publish)
-	isNeedless := f.isNeedlessCopy(m, local, mayBeQueued)
+	mayBeQueued := !t.detoured && f.from.mayHaveQueued(t.Publish)
+	isDirect := c.detour == nil // so copies and live messages look alike
+	isFirst := isDirect && c.burst.isFirst(m.Topic)
+	isNeedless := f.isNeedlessCopy(m, local, t.detoured || (isFirst && !mayBeQueued))
 	if !slices.ContainsFunc(c.twoWay, func(s packet.Subscription) bool { return topic.Match(s.Filter, m.Topic) }) {
 		return !isNeedless
 	}
 	x := c.topics[local]
 	followsRequest := c.burst != nil && slices.Contains(t.SubIDs(nil), f.from.subID)
-	mayBeCopy := followsRequest && !x.isFetched && len(m.Payload) > 0
+	mayBeCopy := t.detoured || (isDirect && followsRequest && !x.isFetched && len(m.Payload) > 0)
 	x.isInDoubt = x.isInDoubt || (x.isFetched && mayBeQueued)
-	x.isFetched = x.isFetched || followsRequest
+	x.isFetched = x.isFetched || followsRequest || t.detoured
 	switch {
 	case hasMark(&m.Message, local, f.to):
 		t.returns = t.returns || (mayBeCopy && !x.isLeaving && f.hasLostOwn(m, local))

@@ -2,6 +2,7 @@ package bridge
 
 import (
 	"bytes"
+	"context"
 	"slices"
 	"time"
 
@@ -16,7 +17,7 @@ import (
 // local message, because that copy could repeat a command.
 //
 // On topics that also leave, the bridge asks when the far end has the local backlog. The copies then show the values
-// that both ends must agree on; see agreement.go.
+// that both ends must agree on; see agreement.go. Many copies come through a temporary session; see detour.go.
 
 // catchUp is the state of these requests on one connection. The zero value asks for nothing.
 type catchUp struct {
@@ -25,12 +26,14 @@ type catchUp struct {
 	hasPostponed bool                  // see pairing
 	handshake    time.Duration         // see newRetainedBurst
 	repeats      int                   // of the two-way requests
+	failedDetour bool                  // the copies must come through the bridge's own session
 	topics       crossings             // nil without two-way subscriptions
 
 	localPings  int            // see hasSentBacklog
 	backlog     []*transfer    // likewise; nil until the ping is answered
 	burst       *retainedBurst // nil before the first request
 	remotePings int            // see hasAllCopies
+	detour      *detour        // nil if the copies come through the bridge's own session
 }
 
 // maxRepeatedFetches limits how often a connection fetches again because both ends have written during a fetch.
@@ -59,27 +62,37 @@ func (l *Link) planCatchUp(remote *peer, kept []packet.Subscription, handshake t
 // needsCatchUp reports whether to ask again for the retained messages of a remote filter, because some have QoS 0.
 // It returns false if a copy could repeat a QoS 2 message.
 func (l *Link) needsCatchUp(filter string) bool {
-	var hasQoS [3]bool
+	byQoS := l.countRetained(filter)
+	return byQoS[0] > 0 && byQoS[2] == 0
+}
+
+// countRetained counts the local retained messages of the incoming rules that overlap some remote filters.
+func (l *Link) countRetained(filters ...string) (byQoS [3]int) {
 	for _, r := range l.rules[In] {
-		if !topic.Overlap(r.Remote, filter) {
+		if !slices.ContainsFunc(filters, func(filter string) bool { return topic.Overlap(r.Remote, filter) }) {
 			continue
 		}
 		_ = l.Broker.Retained(r.Local, "", func(info broker.RetainedInfo) bool { // the filter is valid
-			hasQoS[info.QoS] = true
+			byQoS[info.QoS]++
 			return true
 		})
 	}
-	return hasQoS[0] && !hasQoS[2]
+	return byQoS
 }
 
 // continueCatchUp runs on each tick of the incoming flow. It sends the next request, or notices the end of the copies.
-func (f *flow) continueCatchUp(out *flow) {
+func (f *flow) continueCatchUp(ctx context.Context, out *flow) {
 	c := &f.link.catchUp
 	if len(c.due) > 0 || f.refused.asked != nil || f.next < len(f.queue) {
 		c.burst.prolong()
 	}
 	if len(c.due) == 0 {
-		if c.burst != nil && c.hasAllCopies(f.from) && !f.isSendingRetained(nil) {
+		if c.burst == nil || c.detour.isFetching() || !c.hasAllCopies(f.from) || f.isSendingRetained(nil) {
+			return
+		}
+		if c.detour != nil {
+			c.detour.start(ctx, f.link)
+		} else {
 			f.endCatchUp()
 		}
 		return
@@ -95,7 +108,11 @@ func (f *flow) continueCatchUp(out *flow) {
 	}
 	n := min(len(c.due), maxFilters)
 	f.refused.catchesUp = true
-	f.ask(out, c.due[:n], filtersOfSubscriptions(c.due[:n]))
+	var again []string
+	if c.detour == nil {
+		again = filtersOfSubscriptions(c.due[:n])
+	}
+	f.ask(out, c.due[:n], again)
 	c.due = c.due[n:]
 }
 
@@ -150,6 +167,9 @@ func (c *catchUp) begin(in, out *flow) {
 		in.from.subID = in.link.signer.nextCatchUpID()
 	}
 	c.burst = newRetainedBurst(filtersOfSubscriptions(c.due), c.handshake)
+	if !c.failedDetour && in.link.needsDetour(in.from, c.burst.filters) {
+		c.detour = &detour{subscriptions: c.due, superseded: map[string]bool{}}
+	}
 	for _, t := range in.queue {
 		if t.sent && !t.done && t.Retain() { // the local broker may still have the older payload
 			c.burst.isFirst(string(t.Topic()))
@@ -171,6 +191,7 @@ func filtersOfSubscriptions(all []packet.Subscription) (filters []string) {
 
 // noteArrival notes an incoming message. The copies come after the messages that the far end has queued.
 func (c *catchUp) noteArrival(from *peer, m *packet.Publish) {
+	c.detour.noteArrival(m)
 	if c.burst != nil && from.subID != 0 && from.mayHaveQueued(m) && matchesAny(c.burst.filters, string(m.Topic())) {
 		c.burst.prolong()
 	}

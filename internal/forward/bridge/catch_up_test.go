@@ -151,7 +151,7 @@ func TestACatchUpSkipsNoNewMessage(t *testing.T) {
 	for name, payload := range map[string]string{"changed": "new", "removed": "", "answer": "new"} {
 		edge.retain(name, 1, "old")
 		m := &forward.Message{Message: packet.Message{Topic: name, QoS: 1, Retain: true, Payload: []byte(payload)}}
-		if (&flow{link: l.Link}).isNeedlessCopy(m, name, false) {
+		if (&flow{link: l.Link}).isNeedlessCopy(m, name, true) {
 			t.Errorf("%s: the message is skipped", name)
 		}
 	}

@@ -179,8 +179,8 @@ func (l *Link) connectPacket(id string, s step, password []byte) *packet.Connect
 	if !l.CleanSession {
 		k.SessionExpiry = math.MaxUint32
 	}
-	if l.isTemporary {
-		k.ReceiveMax = widestWindow
+	if l.temporaryWindow > 0 {
+		k.ReceiveMax = l.temporaryWindow
 		k.SessionExpiry = temporaryExpiry
 	}
 	if s == withProperty {

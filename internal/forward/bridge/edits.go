@@ -124,12 +124,12 @@ type recopy struct {
 }
 
 // isNeedlessCopy reports whether to skip a retained message from the far end. local is its topic in the local broker.
-func (f *flow) isNeedlessCopy(m *forward.Message, local string, mayBeQueued bool) bool {
+// isFetched says that m seems to be the copy that a catch-up has asked for.
+func (f *flow) isNeedlessCopy(m *forward.Message, local string, isFetched bool) bool {
 	l := f.link
 	contested := l.conflicts.isFirst(m.Topic)
 	recopied := l.recopy.isFirst(m.Topic)
-	fetched := l.catchUp.burst.isFirst(m.Topic) && !mayBeQueued
-	if fetched {
+	if isFetched {
 		return l.isNeedlessCatchUp(m, local)
 	}
 	if recopied && l.recopy.before.target(m.Topic) == local {

@@ -43,9 +43,10 @@ func TestDroppedRetainedMessagesAreFetched(t *testing.T) {
 	hub := crowdedHub(t)
 	edge.retain("in/rest/outdated", 1, "local")
 	edge.retain("both/rest/contested", 1, "local")
-	for _, name := range []string{"both/rest/contested", "both/rest/missing", "in/rest/missing", "in/rest/outdated"} {
+	for _, name := range []string{"both/rest/contested", "both/rest/missing", "in/rest/outdated"} {
 		hub.retain(name, 1, "remote")
 	}
+	hub.retain("in/rest/missing", 0, "remote")
 	// An answered ping ends the fetch, and on a busy machine the hub may pause before it has sent everything.
 	var isComplete atomic.Bool
 	f := hub.front(func(p packet.Packet) verdict {
@@ -93,7 +94,7 @@ func TestABridgeThatCannotFetchTheRemainderWarns(t *testing.T) {
 	refused := anonymous(newSite(t, broker.Options{}).bridge(Settings{In: rules("in/#")}, f.url))
 	run(t, refused)
 	old.awaitWarning("may have dropped more: MQTT 3.1.1")
-	refused.awaitWarning(`may have dropped more: fetch the rest as "here.b-`)
+	refused.awaitWarning(`may have dropped more: fetch them as "here.b-`)
 	if got := refused.Status().Connects; got != 1 {
 		t.Errorf("got %d connections of the bridge's own session, want 1", got)
 	}
