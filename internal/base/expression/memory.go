@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"reflect"
 	"strconv"
+	"strings"
 
 	"github.com/expr-lang/expr"
 	"github.com/expr-lang/expr/ast"
@@ -89,6 +90,9 @@ func (m *metering) Visit(node *ast.Node) {
 		if isInsertedSum(n) && mayBeText(n.Arguments[1]) && mayBeText(n.Arguments[2]) {
 			m.insertCharge(node, "+", &n.Arguments[1], &n.Arguments[2])
 		}
+		if name := replacedFunction(n); name != "" {
+			m.insertCharge(node, name, &n.Arguments[0])
+		}
 	case *ast.BuiltinNode:
 		m.collects = m.collects || n.Name == "concat"
 		var operands []*ast.Node
@@ -114,6 +118,19 @@ func isInsertedSum(n *ast.CallNode) bool {
 	}
 	operator, ok := n.Arguments[0].(*ast.StringNode)
 	return ok && operator.Value == "+"
+}
+
+// replacedFunction returns "f" if n is a generated call of the form `(f)(a)`, and the built-in function f has a cost. A
+// caller of Compile may replace a built-in function in that way. Otherwise it returns "".
+func replacedFunction(n *ast.CallNode) string {
+	function, ok := n.Callee.(*ast.IdentifierNode)
+	if !ok || !inserted(function) || len(n.Arguments) != 1 {
+		return ""
+	}
+	if name := strings.Trim(function.Value, "()"); costOf(name) != nil {
+		return name
+	}
+	return ""
 }
 
 // insertCharge moves the operands of a node into variables, and charges for them before the node runs.

@@ -192,6 +192,38 @@ func TestParsingFunctions(t *testing.T) {
 	}
 }
 
+func TestLargeIdentifiersStayExact(t *testing.T) {
+	for source, want := range map[string]string{
+		`fromJSON(payload.inner).id`: "8121069293711392769", `fromJSON(payload.inner).eui`: "12123762022358843393",
+		`parseHex("A840410000000001")`: "12123761665137180673", `parseHex("A840410000000001") == parseHex("A840410000000002")`: "false",
+		`fromJSON(payload.inner).eui == payload.eui`: "true", `float(parseHex("8000000000000000")) / 2 ** 63`: "1",
+		`fromJSON("21.5")`: "21.5", `fromJSON(payload.no)`: "null",
+	} {
+		payload := `{"inner":"{\"id\":8121069293711392769,\"eui\":12123762022358843393}","eui":12123762022358843393}`
+		if got := evaluate(t, source, payload); got != want {
+			t.Errorf("%s: got %s, want %s", source, got, want)
+		}
+	}
+	for source, want := range map[string]string{
+		`fromJSON("{")`: "unexpected end", `fromJSON(payload.n)`: "needs text",
+		`let long = "[" + repeat("1,", 50000) + "1]"; map(1..1000, len(fromJSON(long)))`: "memory for fromJSON",
+	} {
+		if got := evaluate(t, source, `{"n":1}`); !strings.Contains(got, want) {
+			t.Errorf("%s: got %.100s, want an error with %q", source, got, want)
+		}
+	}
+}
+
+func TestASpaceInATimeFormatMatchesAnyWhiteSpace(t *testing.T) {
+	for _, format := range []string{"%a %b %d %T %Y", "%a %b %e %T %Y", "%a %b  %d %n%T%t%Y", "%c"} {
+		for _, text := range []string{"Mon Sep  4 14:03:00 2023", "Mon Sep 4 14:03:00 2023", "Mon\tSep 04\u00a014:03:00 2023"} {
+			if got, want := evaluate(t, `parseTime(text, "`+format+`")`, text), `"2023-09-04T14:03:00"`; got != want {
+				t.Errorf("%q with %q: got %s, want %s", text, format, got, want)
+			}
+		}
+	}
+}
+
 func TestOtherTimeFormatsUseTheTimeZone(t *testing.T) {
 	for source, payload := range map[string]string{`text`: "2027/01/04 14:03:00", `parseTime(text, "%d.%m.%Y %R")`: "04.01.2027 14:03"} {
 		s := one(t, "topics: [a], time: '"+source+"', time_zone: Europe/Berlin, "+influxKeys)

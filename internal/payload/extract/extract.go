@@ -43,7 +43,7 @@ func Compile(source string, names Names) (*Formula, error) {
 	var err error
 	f.program, err = expression.Compile(source, names.environment(), expr.Patch(&f.Uses), expr.Patch(new(tolerance)),
 		expr.Function(memberFunction, member), expr.Function(operatorFunction, operate), expr.Function(openFunction, open),
-		expr.Function(decodableFunction, decodable), expr.Function(encodableFunction, encodable), expr.Function(decimalFunction, decimal),
+		expr.Function(fromJSONFunction, fromJSON), expr.Function(encodableFunction, encodable), expr.Function(decimalFunction, decimal),
 		expr.Function(numberFunction, toNumber), expr.Function(completeFunction, complete), expr.Function(sortedFunction, sortedByKey),
 		expr.Function("parseTime", parseTime, new(func(text, format any) any)),
 		expr.Function("parseHex", parseHex, new(func(text any) any)),

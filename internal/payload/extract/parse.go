@@ -1,6 +1,7 @@
 package extract
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"github.com/itchyny/timefmt-go"
 
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/payload/reading"
 )
 
 // padding lists what devices send around a value.
@@ -38,8 +40,10 @@ func parseTime(a ...any) (any, error) {
 		return nil, errors.New(`parseTime() needs a format with a year, such as "%d.%m.%Y %H:%M:%S"`)
 	}
 	text = strings.Trim(text, padding)
-	at, err := timefmt.Parse(text, format)
-	if err != nil || (at.Day() <= 3 && statesEndOfMonth(text, format)) { // the library turns 31 April into 1 May
+	plainText := singleSpaced(text)
+	plainFormat := singleSpaced(spaceDirectives.Replace(format))
+	at, err := timefmt.Parse(plainText, plainFormat)
+	if err != nil || (at.Day() <= 3 && statesEndOfMonth(plainText, plainFormat)) { // the library turns 31 April into 1 May
 		return nil, fmt.Errorf("parseTime() finds no time of the format %s in %s", fault.Quote(format), fault.Quote(text))
 	}
 	if has("%z", ":z", "%s") {
@@ -47,6 +51,12 @@ func parseTime(a ...any) (any, error) {
 	}
 	return at.Format("2006-01-02T15:04:05.999999999"), nil
 }
+
+// spaceDirectives replaces the directives that stand for white space.
+var spaceDirectives = strings.NewReplacer("%%", "%%", "%n", " ", "%t", " ")
+
+// singleSpaced replaces each run of white space with one space. The library, unlike strptime, compares them exactly.
+func singleSpaced(text string) string { return strings.Join(strings.Fields(text), " ") }
 
 // statesEndOfMonth reports whether the day in text is one that not every month has.
 func statesEndOfMonth(text, format string) bool {
@@ -58,6 +68,20 @@ func statesEndOfMonth(text, format string) bool {
 		}
 	}
 	return false
+}
+
+// fromJSON replaces the library's function of that name, which rounds large integers. It has the numbers and the
+// limits of a payload.
+func fromJSON(a ...any) (any, error) {
+	text, isText := a[0].(string)
+	if !isText {
+		return nil, errors.New("fromJSON() needs text")
+	}
+	data := []byte(text)
+	if err := reading.Unmarshal(data, new(json.RawMessage)); err != nil { // Decode would return other text unchanged
+		return nil, err
+	}
+	return reading.Decode(data)
 }
 
 // parseHex implements the expression function parseHex(text).
@@ -84,7 +108,7 @@ func readHex(function string, v any, signed bool) (any, error) {
 		unused := 64 - 4*len(digits)
 		number = number << unused >> unused
 	} else if number < 0 {
-		return float64(bits), nil
+		return json.Number(strconv.FormatUint(bits, 10)), nil // as in a payload
 	}
 	if int64(int(number)) != number { // on a 32-bit machine
 		return number, nil

@@ -19,7 +19,7 @@ const (
 	memberFunction    = "(member)"
 	operatorFunction  = "(operator)"
 	openFunction      = "(open)"
-	decodableFunction = "(decodable)"
+	fromJSONFunction  = "(fromJSON)"
 	encodableFunction = "(encodable)"
 	numberFunction    = "(number)"
 	completeFunction  = "(complete)"
@@ -85,7 +85,9 @@ func (t *tolerance) builtin(node *ast.Node, n *ast.BuiltinNode) {
 	case "string":
 		call(subject, decimalFunction, *subject)
 	case "fromJSON":
-		call(subject, decodableFunction, *subject)
+		if len(n.Arguments) == 1 { // otherwise the library reports the mistake
+			call(node, fromJSONFunction, n.Arguments...)
+		}
 	case "split", "splitAfter":
 		if len(n.Arguments) == 2 {
 			n.Arguments = append(n.Arguments, &ast.IntegerNode{Value: reading.MaxValues}) // so that the list fits the memory
@@ -158,14 +160,6 @@ func mayBeNull(n ast.Node) bool {
 // which would otherwise generate type-specific code that fails on null.
 func open(a ...any) (any, error) { return a[0], nil }
 
-// decodable guards the decoding of JSON in an expression. It returns its argument unchanged, or an error if the JSON
-// exceeds the limits that apply to payloads.
-func decodable(a ...any) (any, error) {
-	text, _ := a[0].(string)
-	_, err := reading.Fields([]byte(text))
-	return a[0], err
-}
-
 // encodable converts its argument to the Go types that represent JSON values. It fails if JSON cannot represent the
 // argument.
 func encodable(a ...any) (any, error) {
@@ -210,8 +204,8 @@ func sortedByKey(a ...any) (any, error) {
 	return list, nil
 }
 
-// toNumber is the expression function that converts a string or a boolean to a number, where possible.
-func toNumber(a ...any) (any, error) { return asNumber(a[0]), nil }
+// toNumber is the expression function that converts a string, a boolean or a huge integer to a number, where possible.
+func toNumber(a ...any) (any, error) { return asNumber(rounded(a[0])), nil }
 
 // asNumber converts a numeric string or a boolean to a number. It returns any other value unchanged.
 func asNumber(v any) any {
