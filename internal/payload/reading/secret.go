@@ -13,13 +13,22 @@ import (
 const Mask = "***"
 
 // passwordEndings are the endings of the keys of passwords. Not every key that ends in _pass has one: see low_pass.
-var passwordEndings = []string{"password", "Password", "PASSWORD", "wifi_pass", "mqtt_pass", "ota_pass", "gw_pass"}
+var passwordEndings = []string{
+	"password", "Password", "PASSWORD", "passphrase", "Passphrase", "passPhrase", "PassPhrase", "PASSPHRASE",
+	"pwd", "Pwd", "PWD", "psk", "Psk", "PSK", "wifi_pass", "mqtt_pass", "ota_pass", "gw_pass",
+}
+
+// modulations end like the key of a pre-shared key.
+var modulations = []string{"bpsk", "BPSK", "qpsk", "QPSK"}
 
 // codeKeys are the names that zigbee2mqtt and Z-Wave JS give to the codes of locks and keypads.
 var codeKeys = []string{"action_code", "pin_code", "userCode", "adminCode", "masterCode"}
 
 // keyEndings has a part of each secret key in JSON. Few payloads contain one, and only those are scanned.
-var keyEndings = [][]byte{[]byte(`assword"`), []byte(`ASSWORD"`), []byte(`_pass"`), []byte(`n_code"`), []byte(`Code"`)}
+var keyEndings = [][]byte{
+	[]byte(`assword"`), []byte(`ASSWORD"`), []byte(`hrase"`), []byte(`HRASE"`), []byte(`wd"`), []byte(`WD"`), []byte(`sk"`), []byte(`SK"`),
+	[]byte(`_pass"`), []byte(`n_code"`), []byte(`Code"`),
+}
 
 // flags are the values of a switch or of an unset field.
 var flags = []string{"", "true", "false", "on", "off", "null", "none"}
@@ -30,18 +39,24 @@ const maxCountDigits = 3
 // MaskSecrets returns the payload with Mask in place of each secret. It never changes its argument, and returns it if
 // there is nothing to replace. Masking a second time changes nothing.
 //
-// A secret is a string or number under a secret key in JSON, or the whole payload of a topic that is named after such a
-// key. All other bytes stay. The JSON need not be valid, because some firmware writes nan or truncates its messages.
+// A secret is a string or number under a secret key in JSON, the whole payload of a topic that is named after such a
+// key, or the password in a URL. All other bytes stay. The JSON need not be valid, because some firmware writes nan or
+// truncates its messages.
 func MaskSecrets(topic string, payload []byte) []byte {
 	if key := keyOfTopic(topic); IsSecretKey(key) && isSecret(key, string(payload)) {
 		return []byte(Mask)
 	}
+	return maskURLs(maskFields(topic, payload))
+}
+
+func maskFields(topic string, payload []byte) []byte {
 	hasEnding := func(ending []byte) bool { return bytes.Contains(payload, ending) }
 	if !slices.ContainsFunc(keyEndings, hasEnding) || !startsAsJSON(payload) {
 		return payload
 	}
 	var masked []byte
 	copied := 0
+	message := codeContext{topic: topic, payload: payload}
 	for at := 0; at < len(payload); {
 		if payload[at] != '"' {
 			at++
@@ -54,8 +69,9 @@ func MaskSecrets(topic string, payload []byte) []byte {
 			continue
 		}
 		value = skipSpace(value)
-		n := secretLength(string(key[1:len(key)-1]), value)
-		if n == 0 {
+		key = key[1 : len(key)-1]
+		n := secretLength(string(key), value)
+		if n == 0 || message.isOrdinaryNumber(key, value[:n]) {
 			continue
 		}
 		at = len(payload) - len(value)
@@ -70,8 +86,12 @@ func MaskSecrets(topic string, payload []byte) []byte {
 	return append(masked, payload[copied:]...)
 }
 
-// IsSecret reports whether r is a secret that has not been masked.
+// IsSecret reports whether r may be a secret that has not been masked. Without the rest of its message, that includes
+// each number under the key of a code.
 func (r *Reading) IsSecret() bool {
+	if strings.Contains(r.Text, "://") && string(maskURLs([]byte(r.Text))) != r.Text {
+		return true
+	}
 	return isSecret(keyOfTopic(r.Topic), r.Text) || isSecret(r.Path[strings.LastIndexByte(r.Path, '.')+1:], r.Text)
 }
 
@@ -100,7 +120,8 @@ const numberCharacters = "0123456789+-.eE"
 func unquoted(value string) string { return strings.TrimSuffix(strings.TrimPrefix(value, `"`), `"`) }
 
 func isPasswordKey(key string) bool {
-	return slices.ContainsFunc(passwordEndings, func(ending string) bool { return strings.HasSuffix(key, ending) })
+	hasEnding := func(ending string) bool { return strings.HasSuffix(key, ending) }
+	return slices.ContainsFunc(passwordEndings, hasEnding) && !slices.ContainsFunc(modulations, hasEnding)
 }
 
 func isCodeKey(key string) bool { return slices.Contains(codeKeys, key) }

@@ -38,6 +38,27 @@ var maskCases = []struct{ topic, payload, want string }{
 	{"server", `{"wrong_password":3}`, ""},
 	{"lock", `{"alarm":"wrong_password","list":["password","plum"]}`, ""},
 	{"config", `{"template":"{\"pin_code\":\"{{ value }}\"}","password":{"type":"string"}}`, ""},
+	{"ap", `{"psk":"plum","wifiPwd":"fig","WPA_PASSPHRASE":"pear"}`, `{"psk":"***","wifiPwd":"***","WPA_PASSPHRASE":"***"}`},
+	{"ap/wifi_psk", "plum", "***"},
+	{"modem", `{"qpsk":12345,"task":"scan","use_psk":true}`, ""},
+
+	{"camera", `{"a":"rtsp://me:p@s#s@cam:554/1","b":"ftp:\/\/me:a\u0026b@nas"}`, `{"a":"rtsp://me:***@cam:554/1","b":"ftp:\/\/me:***@nas"}`},
+	{"camera", `{"url":"http://cam/snap?user=me&pwd=plum&n=1"}`, `{"url":"http://cam/snap?user=me&pwd=***&n=1"}`},
+	{"log", "cannot reach redis://:plum@db or smtp://me@example.com:fig@mail", "cannot reach redis://:***@db or smtp://me@example.com:***@mail"},
+	{"links", `["http://host:80/a@b","http://host:80?to=a@b","ssh://git@host:22","http://[::1]:80/?low_pass=3","a:b@c"]`, ""},
+	{"binary", "\x12\x13rtsp://me:plum@cam", ""},
+
+	{"plant/robot", `{"action_code":12,"clock":5}`, ""},
+	{"depot/truck", `{"city":"Pune","pin_code":411001}`, ""},
+	{"depot/truck", `{"pin_code":"411001","district":"Pune"}`, ""},
+	{"home/Keypad", `{"action_code":12}`, `{"action_code":"***"}`},
+	{"hall", `{"action":"disarm","action_code":12}`, `{"action":"disarm","action_code":"***"}`},
+	{"hall", `{"action_code":"12"}`, `{"action_code":"***"}`},
+	{"hall", `{"action_code":7391}`, `{"action_code":"***"}`},
+	{"hall/action_code", "12", "***"},
+	{"hall", `{"pin_code":411001}`, `{"pin_code":"***"}`},
+	{"hall", `{"city":"Pune","pin_code":7391}`, `{"city":"Pune","pin_code":"***"}`},
+	{"hall", `{"city":"Pune","pin_code":411001,"state":"LOCK"}`, `{"city":"Pune","pin_code":"***","state":"LOCK"}`},
 	{"binary", "\x12\x13" + `{"password":"plum"}`, ""},
 }
 
@@ -54,7 +75,7 @@ func TestMaskSecrets(t *testing.T) {
 }
 
 func TestMaskingNothingAllocatesNothing(t *testing.T) {
-	for _, text := range []string{`{"temperature":21.5}`, `{"action_code":"***","battery":90}`} {
+	for _, text := range []string{`{"temperature":21.5}`, `{"action_code":"***","battery":90}`, `{"url":"http://host/a"}`} {
 		payload := []byte(text)
 		if n := testing.AllocsPerRun(10, func() { MaskSecrets("zigbee2mqtt/hall", payload) }); n != 0 {
 			t.Errorf("%s: got %v allocations, want 0", text, n)
@@ -69,18 +90,18 @@ func FuzzMaskSecrets(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, payload []byte) {
 		before := bytes.Clone(payload)
-		masked := MaskSecrets("a", payload)
+		masked := MaskSecrets("lock", payload)
 		if !bytes.Equal(payload, before) {
 			t.Fatalf("the argument %q became %q", before, payload)
 		}
-		if again := MaskSecrets("a", masked); !bytes.Equal(again, masked) {
+		if again := MaskSecrets("lock", masked); !bytes.Equal(again, masked) {
 			t.Fatalf("%q: masked twice: got %q, want %q", payload, again, masked)
 		}
 		if !json.Valid(payload) {
 			return
 		}
 		got := decodeKeepingNumbers(t, masked)
-		if bytes.Contains(payload, []byte(`\u`)) { // the scanner does not decode keys
+		if bytes.Contains(payload, []byte(`\u`)) || bytes.Contains(payload, []byte("/")) { // the model lacks escapes and URLs
 			return
 		}
 		if want := maskDecoded("", decodeKeepingNumbers(t, payload)); !reflect.DeepEqual(got, want) {
@@ -127,6 +148,7 @@ func TestIsSecret(t *testing.T) {
 		`keypad {"action_code":"***"}`: false, `server {"wrong_password":3}`: false, `server {"has_password":true}`: false,
 		`till {"transaction_code":7391}`: false, `app {"require_password":"ON"}`: false, "app/require_password ON": false,
 		"guest/password plum": true, `zwave/5/99/0/userCode/1 {"value":"7391"}`: true, `gateway {"mqtt_pass":"plum"}`: true,
+		"camera rtsp://me:plum@cam": true, "camera rtsp://me:***@cam": false,
 	} {
 		topic, payload, _ := strings.Cut(message, " ")
 		values, err := Report(topic, []byte(payload))

@@ -1,0 +1,81 @@
+package reading
+
+import (
+	"bytes"
+	"regexp"
+	"slices"
+	"unicode/utf8"
+)
+
+// These patterns apply to a URL from the colon after its scheme. Both allow for the escapes of JSON.
+var (
+	// userPassword takes the last @, because people do not escape the ones in their passwords.
+	userPassword = regexp.MustCompile(`(:(?:\\?/){2}[^/\\?#:\[]*:)((?:[^/\\]|\\u)+)@`)
+	// portAndRest matches what only looks like a password, as in http://host:80?to=a@example.com.
+	portAndRest   = regexp.MustCompile(`^\d+[?#,;].*=`)
+	queryPassword = regexp.MustCompile(`(?i)((?:[?&_]|\\u0026)(?:password|passwd|passphrase|pwd|psk)=|(?:[?&]|\\u0026)pass=)[^&#\\]+`)
+)
+
+// maskURLs returns a text with Mask in place of the passwords in its URLs. It returns a binary payload unchanged,
+// because no length may change there.
+func maskURLs(payload []byte) []byte {
+	var masked []byte
+	copied := 0
+	for at := 0; ; {
+		start, end := nextURL(payload, at)
+		if start == end {
+			break
+		}
+		at = end
+		url := payload[start:end]
+		if clean := maskURL(url); !bytes.Equal(clean, url) {
+			masked = append(masked, payload[copied:start]...)
+			masked = append(masked, clean...)
+			copied = end
+		}
+	}
+	if masked == nil || !(startsAsJSON(payload) || isPlainText(trim(payload))) {
+		return payload
+	}
+	return append(masked, payload[copied:]...)
+}
+
+// nextURL finds the first URL at or after an offset, without its scheme. If there is none, start equals end.
+func nextURL(text []byte, from int) (start, end int) {
+	for {
+		slash := bytes.IndexByte(text[from:], '/')
+		if slash < 0 {
+			return 0, 0
+		}
+		before := bytes.TrimSuffix(text[from:from+slash], []byte(`\`))
+		start = from + len(before) - 1
+		from += slash + 1
+		if !bytes.HasSuffix(before, []byte(":")) {
+			continue
+		}
+		if length := bytes.IndexAny(text[start:], "\" \t\r\n\x00"); length >= 0 {
+			return start, start + length
+		}
+		return start, len(text)
+	}
+}
+
+func maskURL(url []byte) []byte {
+	if bytes.IndexByte(url, '@') >= 0 {
+		url = userPassword.ReplaceAllFunc(url, func(login []byte) []byte {
+			parts := userPassword.FindSubmatch(login)
+			if portAndRest.Match(parts[2]) {
+				return login
+			}
+			return slices.Concat(parts[1], []byte(Mask+"@"))
+		})
+	}
+	if bytes.IndexByte(url, '=') >= 0 {
+		url = queryPassword.ReplaceAll(url, []byte("${1}"+Mask))
+	}
+	return url
+}
+
+func isPlainText(payload []byte) bool {
+	return utf8.Valid(payload) && !slices.ContainsFunc(payload, func(c byte) bool { return c < ' ' && !isSpace(c) })
+}
