@@ -18,17 +18,18 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/payload/sparkplug"
 )
 
-// These constants limit the columns that a CSV export creates for values in payloads.
-const (
-	maxColumns  = 200
-	maxSurveyed = 100_000 // messages that are read to find them, while the caller waits for the first line
-)
+// maxSurveyed limits the messages that are read to choose the columns, while the caller waits for the first line.
+const maxSurveyed = 100_000
+
+// omittedTitle is the last column of an export whose fields may not all have a column.
+const omittedTitle = "omitted_values"
 
 // table builds the rows of a CSV export. A row starts with fixed columns that describe the message, followed by a
-// column for each numeric field found in the payloads.
+// column for each of the most frequent numeric fields in the payloads.
 type table struct {
-	titles []string       // of the values, in the order in which they first appear
-	places map[string]int // in titles
+	titles  []string       // of the values, in the order in which they first appear
+	places  map[string]int // in titles
+	mayOmit bool           // a field may lack a column
 
 	births      *sparkplug.Table
 	birthTopics recorder.TopicSet // see neededBirths
@@ -43,28 +44,34 @@ func survey(ctx context.Context, b *broker.Broker, h *recorder.Store, q recorder
 	if err != nil {
 		return nil, err
 	}
+	var fields census
 	read := 0
 	err = t.read(ctx, h, q, func(r *recorder.Record) bool {
-		t.addColumns(r)
+		t.countFields(r, &fields)
 		read++
-		return read < maxSurveyed && len(t.titles) < maxColumns
+		return read < maxSurveyed
 	})
+	t.setColumns(&fields)
+	t.mayOmit = t.mayOmit || read == maxSurveyed
 	return t, err
 }
 
 func newTable() *table { return &table{places: map[string]int{}, births: new(sparkplug.Table)} }
 
-func (t *table) addColumns(r *recorder.Record) {
+func (t *table) countFields(r *recorder.Record, fields *census) {
 	for _, s := range t.samples(r) {
+		var titles []string
 		for title := range values(s.payload) {
-			if len(t.titles) == maxColumns {
-				return
-			}
-			if _, known := t.places[title]; !known {
-				t.places[title] = len(t.titles)
-				t.titles = append(t.titles, title)
-			}
+			titles = append(titles, title)
 		}
+		fields.add(titles)
+	}
+}
+
+func (t *table) setColumns(fields *census) {
+	t.titles, t.mayOmit = fields.choose()
+	for i, title := range t.titles {
+		t.places[title] = i
 	}
 }
 
@@ -116,13 +123,17 @@ func titleOf(f reading.Field) string {
 }
 
 func (t *table) header() []string {
-	return append([]string{"at", "topic", "client_id", "qos", "retain", "payload", "payload_base64"}, t.titles...)
+	header := append([]string{"at", "topic", "client_id", "qos", "retain", "payload", "payload_base64"}, t.titles...)
+	if t.mayOmit {
+		header = append(header, omittedTitle)
+	}
+	return header
 }
 
 // rows yields the CSV rows of a message. Only the first row includes the payload.
 func (t *table) rows(r *recorder.Record) iter.Seq[[]string] {
 	return func(yield func([]string) bool) {
-		if len(t.titles) == 0 {
+		if len(t.titles) == 0 && !t.mayOmit {
 			yield(messageCells(r))
 			return
 		}
@@ -142,13 +153,30 @@ func (t *table) rows(r *recorder.Record) iter.Seq[[]string] {
 
 func (t *table) valueCells(payload []byte) []string {
 	cells := make([]string, len(t.titles))
+	var omitted []string
 	for title, number := range values(payload) {
-		if i, known := t.places[title]; known {
-			text, _ := json.Marshal(number) // it is finite; only very large and small numbers get an exponent
-			cells[i] = string(text)
+		i, known := t.places[title]
+		if !known {
+			omitted = append(omitted, title)
+			continue
 		}
+		text, _ := json.Marshal(number) // it is finite; only very large and small numbers get an exponent
+		cells[i] = string(text)
+	}
+	if t.mayOmit {
+		cells = append(cells, omittedCell(omitted))
 	}
 	return cells
+}
+
+// omittedCell names the first fields of a row that have no column, and counts the others.
+func omittedCell(titles []string) string {
+	const maxNamed = 5
+	text := strings.Join(titles[:min(len(titles), maxNamed)], " ")
+	if more := len(titles) - maxNamed; more > 0 {
+		text += " and " + strconv.Itoa(more) + " more"
+	}
+	return phrase.Cell(text)
 }
 
 // signedNumber matches a signed number at the end of a cell, such as the -3 in "21.5;-3".

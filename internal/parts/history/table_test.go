@@ -11,14 +11,16 @@ import (
 // valuesOf returns the columns of values for pairs of a topic and a payload.
 func valuesOf(pairs ...string) []string {
 	t := newTable()
+	var fields census
 	var records []*recorder.Record
 	for i := 0; i < len(pairs); i += 2 {
 		r := new(recorder.Record)
 		r.Topic = pairs[i]
 		r.Payload = []byte(pairs[i+1])
-		t.addColumns(r)
+		t.countFields(r, &fields)
 		records = append(records, r)
 	}
+	t.setColumns(&fields)
 	lines := []string{strings.Join(t.header()[7:], ",")}
 	for _, r := range records {
 		for row := range t.rows(r) {
@@ -49,7 +51,9 @@ func TestARowForEachSampleOfSparkplug(t *testing.T) {
 	r := new(recorder.Record)
 	columns := newTable()
 	r.Topic, r.Payload = "spBv1.0/g/NDATA/n", []byte(metric("t", "\x89", "\x02")+metric("t", "\x87", "\x01")+metric("u", "\x89", "\x03"))
-	columns.addColumns(r)
+	var fields census
+	columns.countFields(r, &fields)
+	columns.setColumns(&fields)
 	var got []string
 	for row := range columns.rows(r) {
 		got = append(got, fmt.Sprint(row[0], " ", row[6] != "", " ", row[7:]))
@@ -59,10 +63,21 @@ func TestARowForEachSampleOfSparkplug(t *testing.T) {
 	}
 }
 
-func TestColumnsAreLimited(t *testing.T) {
-	for _, line := range valuesOf("a", "["+strings.Repeat("1,", maxColumns)+"1]", "a", `{"late": 1}`) {
-		if n := strings.Count(line, ",") + 1; n != maxColumns {
-			t.Errorf("a line has %d values", n)
+func TestALargeMessageDoesNotTakeAllColumns(t *testing.T) {
+	for _, size := range []int{maxColumns + 10, 2 * maxCandidates} {
+		large := "[" + strings.Repeat("1,", size-1) + "1]"
+		lines := valuesOf("a", `{"early": 1}`, "a", large, "a", `{"temperature": 21}`, "a", `{"temperature": 22}`, "a", `{"late": 2}`)
+		for i, ending := range map[int]string{
+			0: ",value.196,value.temperature,value.late,omitted_values",
+			2: fmt.Sprintf(",1,,,value.197 value.198 value.199 value.200 value.201 and %d more", size-202),
+			3: ",21,,", 5: ",,2,",
+		} {
+			if !strings.HasSuffix(lines[i], ending) || strings.Count(lines[i], ",") != maxColumns {
+				t.Errorf("%d fields: got the line %q, want %d values and the ending %q", size, lines[i], maxColumns, ending)
+			}
+		}
+		if !strings.HasPrefix(lines[0], "value.early,value.0,") {
+			t.Errorf("%d fields: got the header %.40q, want value.early first", size, lines[0])
 		}
 	}
 }
