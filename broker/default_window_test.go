@@ -138,6 +138,44 @@ func TestWindowGrowsWithTheRoundTrip(t *testing.T) {
 	}
 }
 
+// A handler may slow down at any time, and its PINGRESP then waits behind the whole window.
+func TestACleanSessionKeepsASmallWindowUntilItsQueueIsHalfFull(t *testing.T) {
+	eachSite(t, []int{0, 1, 3}, func(t *testing.T, x *site) {
+		x.o.Queue.MaxMessages = 600
+		x.start()
+		p := x.connect(1, packet.Connect{ClientID: "importer", CleanStart: true, KeepAlive: 60})
+		p.subscribe("jobs", 1)
+		x.burst("jobs", 0, 280)
+		for range 5 {
+			p.roundTrip(20)
+		}
+		x.burst("jobs", 0, 300)
+		for _, window := range []int{20, 40, 80} {
+			p.roundTrip(window)
+		}
+	})
+}
+
+func TestACleanSessionGrowsItsWindowOnlyIfItSkipsPings(t *testing.T) {
+	for pings, want := range map[bool]int{true: 20, false: 40} {
+		eachSite(t, []int{0}, func(t *testing.T, x *site) {
+			x.start()
+			p := x.connect(0, packet.Connect{ClientID: "backend", CleanStart: true, KeepAlive: 4})
+			p.subscribe("jobs", 1)
+			x.burst("jobs", 0, 1500)
+			for range 7 { // a second longer than the broker waits for a silent client
+				ids := p.receiveIDs(20)
+				if pings {
+					p.quiet() // it sends a PINGREQ
+				}
+				time.Sleep(time.Second)
+				p.acknowledgeIDs(ids)
+			}
+			p.roundTrip(want)
+		})
+	}
+}
+
 func TestDefaultInflightFixesTheWindow(t *testing.T) {
 	eachSite(t, []int{0}, func(t *testing.T, x *site) {
 		x.o.DefaultInflight = 20

@@ -136,6 +136,17 @@ func (h *memoryQueues) freeBurstRoom(o *Options, l *sess.Limits, s *session) ses
 	return l.WithinTotals(free, h.messages.Load(), h.bytes.Load())
 }
 
+// capacity returns how many messages a session's queue can count on. The queue is not empty. Once half of the memory
+// is in use, no burst room counts, because a crowd of queues would take it all at once. The caller holds s.mu.
+func (h *memoryQueues) capacity(o *Options, s *session) int64 {
+	l := h.limits(o, s)
+	free := h.freeBurstRoom(o, &l, s)
+	if free.Bytes < h.used.Load() {
+		l.Growth = sess.Growth{}
+	}
+	return s.out.Capacity(&l, free, sess.Amount{Messages: h.messages.Load(), Bytes: h.bytes.Load()})
+}
+
 // queuedCost returns the memory of a queued message apart from its topic and payload. The caller holds s.mu.
 func (s *session) queuedCost() int {
 	if s.slow == nil {

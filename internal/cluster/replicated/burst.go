@@ -192,17 +192,34 @@ func (e *Engine) NearlyFull() (levels []store.QueueLevel) {
 func (st *state) appendNearlyFull(levels []store.QueueLevel, sessions []*session) []store.QueueLevel {
 	var room sess.Offer
 	st.describeRoom(&room)
-	var all sess.Amount
-	all.Messages, all.Bytes = (*allQueues)(st).Fill()
 	for _, s := range sessions {
 		if !s.ended {
-			o := room
-			st.addTo(&o, s)
-			limits := st.limitsOf(s)
-			levels = store.AppendIfNearlyFull(levels, s.clientID, &limits, st.queueOf(s, o), o, all)
+			levels = store.AppendIfNearlyFull(levels, st.levelOf(s, room))
 		}
 	}
 	return levels
+}
+
+// Level implements store.Bounded.
+func (h *handle) Level() store.QueueLevel {
+	h.e.mu.Lock()
+	defer h.e.mu.Unlock()
+	if h.session.handle != h {
+		return store.QueueLevel{}
+	}
+	st := h.e.state.Load()
+	var room sess.Offer
+	st.describeRoom(&room)
+	return st.levelOf(h.session, room)
+}
+
+// levelOf returns how full the queue of a session is. o is the result of describeRoom.
+func (st *state) levelOf(s *session, o sess.Offer) store.QueueLevel {
+	var all sess.Amount
+	all.Messages, all.Bytes = (*allQueues)(st).Fill()
+	st.addTo(&o, s)
+	limits := st.limitsOf(s)
+	return store.LevelOf(s.clientID, &limits, st.queueOf(s, o), o, all)
 }
 
 // excessOf returns the part of a session's queue that lies in the burst room.

@@ -43,7 +43,7 @@ func TestRounds(t *testing.T) {
 			n := size
 			a := Acks{Finished: 1, Gap: r.silence, OwedPubcomp: r.owedPubcomp, Published: published}
 			for range n {
-				size = x.Acked(a, size, limit, func() int { return 1 })
+				size = x.Acked(a, size, limit, func() Backlog { return Backlog{Messages: 1} })
 				a.Gap = (time.Second - r.silence) / time.Duration(n-1)
 			}
 			got = append(got, size)
@@ -68,7 +68,7 @@ func TestPatience(t *testing.T) {
 		var got []int
 		size := First
 		for _, backlog := range c.backlogs {
-			size = x.Acked(Acks{Finished: limit, Gap: c.round}, size, limit, func() int { return backlog })
+			size = x.Acked(Acks{Finished: limit, Gap: c.round}, size, limit, func() Backlog { return Backlog{Messages: backlog} })
 			got = append(got, size)
 		}
 		if !slices.Equal(got, c.want) {
@@ -77,26 +77,50 @@ func TestPatience(t *testing.T) {
 	}
 }
 
-func TestACleanSessionKeepsAMarginForItsPing(t *testing.T) {
+func TestFragileClient(t *testing.T) {
+	long := Backlog{Messages: 100_000}
+	short := Backlog{Messages: longBacklog}
+	halfFull := Backlog{Messages: 500, HalfFull: true}
 	for name, c := range map[string]struct {
-		pingTimeout time.Duration
-		backlogs    []int
-		want        []int
+		acks      Acks
+		publishes uint64 // in each round
+		backlogs  []Backlog
+		want      []int
 	}{
-		"burst":            {time.Minute, []int{3000, 2980, 2940, 2860, 2710}, []int{20, 40, 80, 150, 150}},
-		"short keep alive": {5 * time.Second, []int{3000, 2980, 2960}, []int{20, 20, 20}},
-		"overflow":         {10 * time.Second, []int{400, 800, 1200, 1500, 1400}, []int{20, 25, 50, 100, 100}},
+		"growing backlog":       {Acks{}, 0, []Backlog{short, {Messages: 8000}, long}, []int{20, 20, 20}},
+		"half full":             {Acks{}, 0, []Backlog{short, halfFull, halfFull, short}, []int{20, 40, 80, 80}},
+		"has been half full":    {Acks{}, 0, []Backlog{halfFull, long, long, short}, []int{20, 40, 80, 80}},
+		"no pings":              {Acks{SkipsPings: true}, 0, []Backlog{short, short, long, long}, []int{20, 20, 40, 80}},
+		"no pings, but replies": {Acks{SkipsPings: true}, 1, []Backlog{long, long, long}, []int{20, 20, 20}},
 	} {
 		var x Sizer
 		var got []int
 		size := First
+		a := c.acks
+		a.Fragile = true
+		a.Finished = limit
+		a.Gap = patience
 		for _, backlog := range c.backlogs {
-			size = x.Acked(Acks{Finished: limit, Gap: patience, PingTimeout: c.pingTimeout}, size, limit, func() int { return backlog })
+			a.Published += c.publishes
+			size = x.Acked(a, size, limit, func() Backlog { return backlog })
 			got = append(got, size)
 		}
 		if !slices.Equal(got, c.want) {
 			t.Errorf("%s: got the sizes %v, want %v", name, got, c.want)
 		}
+	}
+}
+
+// Otherwise a steady stream would fill half of the queue again each time that the client has caught up.
+func TestAnUnusedWindowRemembersAFullQueue(t *testing.T) {
+	var x Sizer
+	a := Acks{Finished: First, Gap: patience, Fragile: true}
+	x.Acked(a, First, limit, func() Backlog { return Backlog{Messages: 100_000, HalfFull: true} })
+	x.Unused(0, First, int64(time.Hour))
+	long := func() Backlog { return Backlog{Messages: 2000} }
+	x.Acked(a, First, limit, long)
+	if got := x.Acked(a, First, limit, long); got != 2*First {
+		t.Errorf("got the size %d, want %d", got, 2*First)
 	}
 }
 
@@ -193,7 +217,7 @@ func (s subscriber) play(messages int, interval time.Duration) (largest int, del
 			if interval > 0 {
 				backlog = min(backlog, int((now-arrival(next))/interval)+1)
 			}
-			size = x.Acked(Acks{Finished: 1, Gap: now - fullSince}, size, limit, func() int { return backlog })
+			size = x.Acked(Acks{Finished: 1, Gap: now - fullSince}, size, limit, func() Backlog { return Backlog{Messages: backlog} })
 		}
 		largest = max(largest, size)
 	}

@@ -45,6 +45,11 @@ func (o *Out) Deliver(x qos.Slot, l *Limits, free Room, kind Kind, now uint32) (
 // Grows reports whether the session's full queue may exceed its limits to take the offered message.
 func (o *Out) Grows(l *Limits, offer Offer) bool { return l.Grows(&outQueue{o: o}, &offer) }
 
+// Capacity returns how many messages the session's queue can hold. For the arguments, see Limits.Capacity.
+func (o *Out) Capacity(l *Limits, free Room, all Amount) int64 {
+	return l.Capacity(&outQueue{o: o}, Offer{Free: free}, all)
+}
+
 // outQueue implements Queue for the messages that wait for room in the window.
 type outQueue struct {
 	o    *Out

@@ -29,12 +29,12 @@ func ExcessOf(l *session.Limits, clientID string, messages, bytes int) session.A
 	return l.Excess(messages, bytes)
 }
 
-// QueueLevel describes a stored queue that is nearly full.
+// QueueLevel describes how full a stored queue is.
 type QueueLevel struct {
 	ClientID  string
 	Connected bool
 	Messages  int
-	Capacity  int64 // see session.Limits.Capacity
+	Capacity  int64 // see session.Limits.Capacity; 0 for an empty queue
 }
 
 // Gauge is implemented by an Engine that can list its nearly full queues.
@@ -43,18 +43,25 @@ type Gauge interface {
 	NearlyFull() []QueueLevel
 }
 
-// AppendIfNearlyFull appends the level of a queue if it is nearly full. For the arguments, see
-// session.Limits.Capacity.
-func AppendIfNearlyFull(
-	levels []QueueLevel, clientID string, l *session.Limits, q session.Queue, o session.Offer, all session.Amount,
-) []QueueLevel {
-	messages, _ := q.Fill()
-	if messages == 0 {
+// Bounded is implemented by a Session that knows how full its queue is.
+type Bounded interface {
+	Level() QueueLevel
+}
+
+// LevelOf returns the level of a queue. For the arguments, see session.Limits.Capacity.
+func LevelOf(clientID string, l *session.Limits, q session.Queue, o session.Offer, all session.Amount) QueueLevel {
+	level := QueueLevel{ClientID: clientID, Connected: !o.Absent}
+	level.Messages, _ = q.Fill()
+	if level.Messages > 0 {
+		level.Capacity = l.Capacity(q, o, all)
+	}
+	return level
+}
+
+// AppendIfNearlyFull appends the level of a queue if it is nearly full.
+func AppendIfNearlyFull(levels []QueueLevel, level QueueLevel) []QueueLevel {
+	if !session.NearlyFull(level.Messages, level.Capacity) {
 		return levels
 	}
-	capacity := l.Capacity(q, o, all)
-	if !session.NearlyFull(messages, capacity) {
-		return levels
-	}
-	return append(levels, QueueLevel{ClientID: clientID, Connected: !o.Absent, Messages: messages, Capacity: capacity})
+	return append(levels, level)
 }

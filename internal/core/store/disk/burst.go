@@ -66,16 +66,27 @@ func (q *queue) Grows(m *packet.Publish) bool {
 // NearlyFull implements store.Gauge. It takes the lock itself.
 func (e *Engine) NearlyFull() (levels []store.QueueLevel) {
 	e.eachQueue(func(q *queue) {
-		if q.n() == 0 {
-			return
+		if q.n() > 0 {
+			levels = store.AppendIfNearlyFull(levels, q.level())
 		}
-		var o session.Offer
-		l := q.limits()
-		q.describe(&o, &l)
-		q.describeRoom(&o)
-		var all session.Amount
-		all.Messages, all.Bytes = (*allQueues)(q).Fill()
-		levels = store.AppendIfNearlyFull(levels, q.ClientID(), &l, q, o, all)
 	})
 	return levels
+}
+
+// Level implements store.Bounded.
+func (q *queue) Level() store.QueueLevel {
+	q.e.mu.Lock()
+	defer q.e.mu.Unlock()
+	return q.level()
+}
+
+// level returns how full the queue is. The caller holds mu.
+func (q *queue) level() store.QueueLevel {
+	var o session.Offer
+	l := q.limits()
+	q.describe(&o, &l)
+	q.describeRoom(&o)
+	var all session.Amount
+	all.Messages, all.Bytes = (*allQueues)(q).Fill()
+	return store.LevelOf(q.ClientID(), &l, q, o, all)
 }

@@ -77,14 +77,19 @@ func (e *Engine) NearlyFull() (levels []store.QueueLevel) {
 	e.mu.Lock()
 	queues := slices.Collect(maps.Values(e.sessions))
 	e.mu.Unlock()
-	all := session.Amount{Messages: e.queued.Load(), Bytes: e.wholeBytes()}
 	for _, q := range queues {
-		q.mu.Lock()
-		var o session.Offer
-		q.describe(&o)
-		q.describeRoom(&o)
-		levels = store.AppendIfNearlyFull(levels, q.id, q.limits(), q, o, all)
-		q.mu.Unlock()
+		levels = store.AppendIfNearlyFull(levels, q.Level())
 	}
 	return levels
+}
+
+// Level implements store.Bounded.
+func (q *queue) Level() store.QueueLevel {
+	all := session.Amount{Messages: q.e.queued.Load(), Bytes: q.e.wholeBytes()}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	var o session.Offer
+	q.describe(&o)
+	q.describeRoom(&o)
+	return store.LevelOf(q.id, q.limits(), q, o, all)
 }
