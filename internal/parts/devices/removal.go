@@ -21,8 +21,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
-// A removal has several steps. Each can be repeated, and those that take the device off the list come last, so after a
-// failure the same request finishes the job.
+// A removal has several steps. Each can be repeated, and the first records the plan, so after a failure the same
+// request finishes the job.
 
 const (
 	// removalTime limits a removal, which goes on if its caller hangs up.
@@ -42,7 +42,7 @@ func (a *API) removeDevice(ctx context.Context, s *api.Server, in *removalIn) (D
 	if err != nil {
 		return DeviceRemoval{}, err
 	}
-	e, err := r.findExactly(in.Device)
+	e, id, err := r.findForRemoval(&a.removed, in.Device)
 	if err != nil {
 		return DeviceRemoval{}, err
 	}
@@ -54,7 +54,8 @@ func (a *API) removeDevice(ctx context.Context, s *api.Server, in *removalIn) (D
 		}
 	}
 	p := a.planRemoval(b, r, e)
-	if b != nil && !e.isAtOtherBroker() {
+	p.id = id
+	if p.isAt(b) {
 		if err := privileged.Of(b).DeleteRetained(ctx, nil); err != nil {
 			return DeviceRemoval{}, api.Problem{Status: http.StatusServiceUnavailable, Detail: "cannot remove a device: " + err.Error()}
 		}
@@ -81,7 +82,7 @@ func (a *API) removeDevice(ctx context.Context, s *api.Server, in *removalIn) (D
 	return x, nil
 }
 
-// findExactly looks up a device by its id, or by a name that no other device has.
+// findExactly looks up a device by its id, or by a name that no other device has. It returns nil if there is none.
 func (r *roster) findExactly(text string) (*entry, error) {
 	var named []*entry
 	for i := range r.all {
@@ -95,7 +96,7 @@ func (r *roster) findExactly(text string) (*entry, error) {
 	}
 	switch len(named) {
 	case 0:
-		return nil, errNoDevice(text)
+		return nil, nil
 	case 1:
 		return named[0], nil
 	}
@@ -109,14 +110,18 @@ func (a *API) remove(ctx context.Context, b *broker.Broker, by accounts.Actor, p
 	if err != nil {
 		return err
 	}
-	begun, err := a.removed.Add(ctx, removed.Change{Record: removed.Record{Leaving: sorted(p.clients)}, Audit: audit})
+	first := removed.Record{Leaving: sorted(p.clients)}
+	if p.isAt(b) {
+		first.Plan = p.toResume()
+	}
+	begun, err := a.removed.Add(ctx, removed.Change{Record: first, Audit: audit, Replaces: p.replaces})
 	if err != nil {
 		return err
 	}
 	if err := a.removeProbes(ctx, by, p); err != nil { // they would report the other steps
 		return err
 	}
-	if b == nil || p.device.isAtOtherBroker() {
+	if !p.isAt(b) {
 		a.runningMonitor().RemoveDevice(p.Removal, func(name string) bool { return name == p.device.probe.Probe })
 		return nil
 	}

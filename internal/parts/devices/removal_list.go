@@ -58,7 +58,7 @@ func removalStep(e *entry) RemovalStep {
 
 func (a *API) describeRemoval(b *broker.Broker, p *removalPlan) DeviceRemoval {
 	e := p.device
-	x := DeviceRemoval{Device: e.id(), Values: p.values, Discovery: sorted(p.discovery), KeptTopics: sorted(p.sharedTopics)}
+	x := DeviceRemoval{Device: p.id, Values: p.values, Discovery: sorted(p.discovery), KeptTopics: sorted(p.sharedTopics)}
 	x.Note = e.wayBack()
 	x.Retained = slices.DeleteFunc(p.retainedTopics(b), func(name string) bool { return strings.HasPrefix(name, store.PresencePrefix) })
 	x.Sessions = slices.DeleteFunc(sorted(p.clients), func(id string) bool {
@@ -92,9 +92,11 @@ func (a *API) describeRemoval(b *broker.Broker, p *removalPlan) DeviceRemoval {
 			x.Watches = append(x.Watches, name)
 		}
 	}
-	for _, rule := range a.rulesOf(p.roster, e, true) {
-		if !p.probes[rule.Probe] {
-			x.KeptRules = append(x.KeptRules, rule.Probe)
+	if e.source != dropped {
+		for _, rule := range a.rulesOf(p.roster, e, true) {
+			if !p.probes[rule.Probe] {
+				x.KeptRules = append(x.KeptRules, rule.Probe)
+			}
 		}
 	}
 	listed := [][]string{{x.Device, x.User}, x.LoseLogin, x.Devices, x.Watches, x.Rules, x.Retained, x.Discovery}

@@ -37,7 +37,8 @@ func sorted(s set) []string { return slices.Sorted(maps.Keys(s)) }
 // removalPlan is what the removal of a device deletes.
 type removalPlan struct {
 	*roster
-	device *entry
+	device *entry // see findForRemoval
+	id     string
 	rows   map[*entry]bool // the device, its clients, and the devices behind it
 
 	clients, probes set
@@ -46,6 +47,9 @@ type removalPlan struct {
 	discovery       set // cleared with an empty message
 	sharedTopics    set // they stay, because other devices use them too
 	ownDiscovery    set // on shared topics; see feed.OwnTopic
+
+	lasting  bool   // see removed.Record
+	replaces string // the key of the record of an earlier attempt, or ""
 }
 
 // planRemoval finds the clients, probes and values of a device.
@@ -53,6 +57,10 @@ func (a *API) planRemoval(b *broker.Broker, r *roster, e *entry) *removalPlan {
 	p := &removalPlan{
 		roster: r, device: e, rows: map[*entry]bool{e: true}, clients: set{}, probes: set{}, discovery: set{},
 		sharedTopics: set{}, ownDiscovery: set{}, Removal: probe.Removal{Names: set{}, Topics: set{}, Fields: set{}},
+		lasting: e.source == fromZigbee,
+	}
+	if e.source == dropped {
+		return p
 	}
 	for i := range r.all {
 		if x := &r.all[i]; e.source == fromUser && !x.isBehindGateway() && x.user != nil && x.user.Name == e.name {
@@ -69,11 +77,14 @@ func (a *API) planRemoval(b *broker.Broker, r *roster, e *entry) *removalPlan {
 		p.addClients(b, x)
 	}
 	a.addOwnProbes(p)
-	if b != nil && !e.isAtOtherBroker() {
+	if p.isAt(b) {
 		a.addOwnValues(p)
 	}
 	return p
 }
+
+// isAt reports whether the device uses the broker b, which is nil in a monitor without one.
+func (p *removalPlan) isAt(b *broker.Broker) bool { return b != nil && !p.device.isAtOtherBroker() }
 
 // addClients adds the client IDs of a row, unless another user has taken them.
 func (p *removalPlan) addClients(b *broker.Broker, e *entry) {
@@ -201,6 +212,9 @@ func (a *API) addMessages(ctx context.Context, b *broker.Broker, p *removalPlan)
 		}
 	}
 	a.keepOthersMessages(ctx, b, p)
+	if x := a.removed.Unfinished(p.id); x != nil {
+		p.addUnfinished(b, x)
+	}
 	for name := range p.Topics {
 		if strings.HasPrefix(name, tasmotaDiscovery) {
 			p.discovery[name] = true
@@ -366,7 +380,7 @@ func (p *removalPlan) isOtherDevice(b *broker.Broker, client string) bool {
 func (p *removalPlan) record() removed.Record {
 	r := removed.Record{
 		Clients: sorted(p.clients), Topics: slices.Concat(sorted(p.Topics), sorted(p.discovery), sorted(p.ownDiscovery)),
-		Lasting: p.device.source == fromZigbee,
+		Lasting: p.lasting,
 	}
 	if p.device.source == fromUser {
 		r.Users = []string{p.device.name}

@@ -80,6 +80,46 @@ func removeTwice(h *ruledHome, catalog store.Catalog) {
 	eachRetained(b, "zigbee2mqtt/#", func(m *broker.RetainedInfo) { h.t.Errorf("got a retained message on %s, want none", m.Topic) })
 }
 
+// The first attempt ends right after it has cleared the discovery message, which alone names the device and its topics.
+func TestAKilledRemovalCanBeRepeated(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		h := startRuledHome(t)
+		b := h.server.Broker()
+		catalog := &failingCatalog{failsAt: 2}
+		_, err := h.api.removed.Follow(catalog, slog.New(slog.DiscardHandler))
+		h.check(err)
+		retain := func(name, payload string) {
+			h.check(b.Publish(t.Context(), broker.Message{Topic: name, Payload: []byte(payload), QoS: 1, Retain: true}))
+		}
+		retain("homeassistant/sensor/shed/config",
+			`{"state_topic": "shed/state", "availability_topic": "shed/status", "device": {"identifiers": ["shed"], "name": "Shed"}}`)
+		retain("shed/state", "12")
+		retain("shed/status", "online")
+		h.pass(1)
+
+		in := &removalIn{deviceIn: deviceIn{"Shed"}}
+		if x, err := h.api.removeDevice(t.Context(), h.server, in); err == nil || len(x.Retained) != 2 {
+			t.Fatalf("the first attempt: got %+v, %v; want two retained messages and an error", x, err)
+		}
+		retain("shed/state", "12") // as if it had not been deleted yet
+		h.pass(5)
+		retain("shed/status", "another device")
+		h.pass(1)
+
+		x, err := h.api.removeDevice(t.Context(), h.server, in)
+		if want := []string{"shed/state"}; err != nil || !slices.Equal(x.Retained, want) {
+			t.Fatalf("the second attempt deletes %q, %v; want %q", x.Retained, err, want)
+		}
+		if b.RetainedLevel("shed/state").Message != nil || b.RetainedLevel("shed/status").Message == nil {
+			t.Error("want only the newer message to stay")
+		}
+		if _, err := h.api.removeDevice(t.Context(), h.server, in); err == nil {
+			t.Error("a third attempt still finds the device")
+		}
+	})
+}
+
 func TestRemovalStepShowsNoControlCharacters(t *testing.T) {
 	for name, want := range map[string][]string{"a\x03b": nil, "Ann's": {`myelin ctl device remove 'client:Ann'\''s'`}} {
 		if got := removalStep(&entry{name: name, source: fromClient}).Commands; !slices.Equal(got, want) {

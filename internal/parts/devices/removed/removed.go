@@ -10,6 +10,7 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -28,8 +29,28 @@ type Record struct {
 	Topics  []string `json:"topics,omitempty"` // see also TopicOfOwner
 	// Leaving has the clients of a removal that has only begun. Their wills are discarded.
 	Leaving []string `json:"leaving,omitempty"`
+	// Plan lets a second attempt finish a removal that has only begun.
+	Plan *Plan `json:"plan,omitempty"`
 	// Lasting keeps the record forever, because the retained list of a gateway still names the device.
 	Lasting bool `json:"lasting,omitempty"`
+}
+
+// Plan lists what a removal is about to delete. It is stored, so the names in JSON must stay.
+type Plan struct {
+	Device       string   `json:"device"` // its id
+	Names        []string `json:"names"`
+	Topics       []string `json:"topics,omitempty"`
+	Discovery    []string `json:"discovery,omitempty"`
+	OwnDiscovery []string `json:"own_discovery,omitempty"` // see TopicOfOwner
+	Lasting      bool     `json:"lasting,omitempty"`       // for the final Record
+}
+
+// Unfinished is a removal that has only begun.
+type Unfinished struct {
+	Plan
+	Key     string // of its record
+	At      int64  // in Unix milliseconds
+	Clients []string
 }
 
 // TopicOfOwner returns the item of Record.Topics that covers only one owner's discovery message on a shared topic.
@@ -55,11 +76,12 @@ type List struct {
 	news                   []Record
 }
 
-// summary is what List.Add needs to delete an old record.
+// summary is what the list keeps of a record.
 type summary struct {
-	version uint64
-	at      int64
-	lasting bool
+	version    uint64
+	at         int64
+	lasting    bool
+	unfinished *Unfinished // nil if it has no Plan
 }
 
 // departure names the record that has a client in Record.Leaving.
@@ -100,7 +122,11 @@ func (l *List) apply(all []store.Record) (damage error) {
 		if err := json.Unmarshal(stored.Value, &r); err != nil {
 			damage = err
 		}
-		l.records[stored.Key] = summary{stored.Version, r.At, r.Lasting}
+		s := summary{version: stored.Version, at: r.At, lasting: r.Lasting}
+		if r.Plan != nil {
+			s.unfinished = &Unfinished{Plan: *r.Plan, Key: stored.Key, At: r.At, Clients: r.Leaving}
+		}
+		l.records[stored.Key] = s
 		raise(l.users, r.Users, r.At)
 		raise(l.clients, r.Clients, r.At)
 		raise(l.topics, r.Topics, r.At)
@@ -197,6 +223,19 @@ func (l *List) Last(user, client, topic string) int64 {
 func (l *List) Covers(user, client, topic string, millis int64) bool {
 	at := l.Last(user, client, topic)
 	return at != 0 && millis <= at
+}
+
+// Unfinished returns the latest unfinished removal of the device with this id or name, or nil.
+func (l *List) Unfinished(device string) (latest *Unfinished) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	for _, r := range l.records {
+		x := r.unfinished
+		if x != nil && (x.Device == device || slices.Contains(x.Names, device)) && (latest == nil || x.At > latest.At) {
+			latest = x
+		}
+	}
+	return latest
 }
 
 // IsLeaving reports whether a client is being removed now.
