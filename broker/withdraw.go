@@ -19,6 +19,9 @@ import (
 // listedPayload is how many bytes of a payload a snapshot.Withdrawal shows.
 const listedPayload = 1024
 
+// withdrawnAtOnce is how many messages one call of the store withdraws. It bounds the memory of a withdrawal.
+const withdrawnAtOnce = 1 << 15
+
 func (p forProgram) Waiting(clientID string, limit int) (all []snapshot.Waiting) {
 	b := p.b
 	b.apiCalls.RLock()
@@ -134,53 +137,71 @@ func (x *withdrawal) withdrawFromMemory(from *session) {
 
 // withdrawStored handles the queue in the store.
 func (x *withdrawal) withdrawStored(ctx context.Context) error {
-	selected, err := x.selectStored(ctx)
-	if err != nil {
-		return err
-	}
-	if !x.selection.DryRun && len(selected) > 0 {
-		positions := make([]uint64, len(selected))
-		for i, m := range selected {
-			positions[i] = m.Position
+	var selected []uint64
+	for w, read := range x.b.store.Waiting(x.clientID, math.MaxInt) {
+		if err := ctx.Err(); err != nil {
+			return err
 		}
-		slices.Sort(positions)
-		selected, err = x.b.store.Withdraw(ctx, x.clientID, positions)
-		x.Messages = slices.DeleteFunc(x.Messages, func(listed snapshot.Waiting) bool { // some may have been sent meanwhile
-			isListed := func(m store.Waiting) bool { return x.base+m.Position == listed.Position }
-			return listed.Position != 0 && !slices.ContainsFunc(selected, isListed)
-		})
-	}
-	for _, m := range selected {
-		x.Count++
-		x.Bytes += int64(m.Size)
-		x.Through = max(x.Through, x.base+m.Position)
-		if m.Uncertain {
-			x.Uncertain++
+		switch {
+		case !x.selects(w, read):
+		case x.selection.DryRun:
+			x.count(w)
+		default:
+			selected = append(selected, w.Position)
 		}
+		if len(selected) == withdrawnAtOnce {
+			if err := x.drop(ctx, selected); err != nil {
+				return err
+			}
+			selected = selected[:0]
+		}
+	}
+	return x.drop(ctx, selected)
+}
+
+// selects reports whether a stored message is selected, and lists it if it is among the first.
+func (x *withdrawal) selects(w store.Waiting, read store.ReadMessage) bool {
+	position := x.base + w.Position
+	if !x.selection.HasPosition(position) {
+		return false
+	}
+	var m *packet.Publish
+	if x.selection.Filter != "" || len(x.Messages) < snapshot.MaxListed {
+		m = read()
+	}
+	if x.selection.Filter != "" && (m == nil || !x.selection.HasTopic(string(m.Topic()))) {
+		return false
+	}
+	x.Messages = x.appendListed(x.Messages, position, m)
+	return true
+}
+
+// drop withdraws the messages at the given positions of the store.
+func (x *withdrawal) drop(ctx context.Context, positions []uint64) error {
+	if len(positions) == 0 {
+		return nil
+	}
+	slices.Sort(positions)
+	dropped, err := x.b.store.Withdraw(ctx, x.clientID, positions)
+	x.Messages = slices.DeleteFunc(x.Messages, func(listed snapshot.Waiting) bool { // some may have been sent meanwhile
+		position := listed.Position - x.base
+		isListed := func(w store.Waiting) bool { return w.Position == position }
+		return listed.Position != 0 && store.HasPosition(positions, position) && !slices.ContainsFunc(dropped, isListed)
+	})
+	for _, w := range dropped {
+		x.count(w)
 	}
 	return err
 }
 
-// selectStored returns the selected messages of the queue in the store, and lists the first of them.
-func (x *withdrawal) selectStored(ctx context.Context) (selected []store.Waiting, err error) {
-	for w, read := range x.b.store.Waiting(x.clientID, math.MaxInt) {
-		position := x.base + w.Position
-		if !x.selection.HasPosition(position) {
-			continue
-		}
-		var m *packet.Publish
-		if x.selection.Filter != "" || len(x.Messages) < snapshot.MaxListed {
-			if err := ctx.Err(); err != nil {
-				return nil, err
-			}
-			m = read()
-		}
-		if x.selection.Filter == "" || (m != nil && x.selection.HasTopic(string(m.Topic()))) {
-			selected = append(selected, w)
-			x.Messages = x.appendListed(x.Messages, position, m)
-		}
+// count adds a stored message to the totals.
+func (x *withdrawal) count(w store.Waiting) {
+	x.Count++
+	x.Bytes += int64(w.Size)
+	x.Through = max(x.Through, x.base+w.Position)
+	if w.Uncertain {
+		x.Uncertain++
 	}
-	return selected, nil
 }
 
 // noteWindow notes the messages that the session of a single broker has taken from its queue.

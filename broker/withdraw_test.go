@@ -8,6 +8,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/privileged"
 	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 // publishAll publishes messages whose payloads are their topics.
@@ -131,6 +132,42 @@ func TestPositionsInMemoryDifferAfterRestart(t *testing.T) {
 		}
 		if !slices.IsSorted(positions) || positions[0] == positions[1] {
 			t.Errorf("got the positions %v, want a higher one after the restart", positions)
+		}
+	})
+}
+
+// A withdrawal lists and removes messages in slices, while the queue changes under it.
+func TestWithdrawFromALongQueue(t *testing.T) {
+	need.Long(t)
+	const n = 3 * (withdrawnAtOnce + 10) / 2
+	eachSite(t, []int{0, 1, 3}, func(t *testing.T, x *site) {
+		x.o.Queue.MaxMessages = n
+		x.o.Queue.QoS0 = true
+		x.start()
+		p := x.connect(0, durable("pump"))
+		p.subscribe("#", 1)
+		x.drop(p)
+		for range n / 3 {
+			for _, name := range []string{"stays", "goes/a", "goes/b"} {
+				if err := x.nodes[0].Publish(t.Context(), Message{Topic: name}); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		x.settle()
+		for _, c := range []struct {
+			selection snapshot.Selection
+			want      int
+		}{
+			{snapshot.Selection{DryRun: true}, n},
+			{snapshot.Selection{Filter: "goes/+"}, n / 3 * 2},
+			{snapshot.Selection{Filter: "stays"}, n / 3},
+			{snapshot.Selection{}, 0},
+		} {
+			w, err := privileged.Of(x.nodes[0].Broker).Withdraw(t.Context(), "pump", c.selection)
+			if err != nil || w.Count != c.want || len(w.Messages) != min(c.want, snapshot.MaxListed) {
+				t.Fatalf("%+v: got %d messages and %d listed ones, %v; want %d", c.selection, w.Count, len(w.Messages), err, c.want)
+			}
 		}
 	})
 }

@@ -107,25 +107,52 @@ func (e *Engine) InFlight(clientID string, limit int) iter.Seq2[store.Waiting, s
 	return e.listEntries(clientID, limit, (*session).unacknowledged)
 }
 
-// listEntries collects entries of a session under the lock, and yields them without it.
+// listEntries collects entries of a session under the lock, and yields them without it. A compaction may renumber the
+// entries meanwhile, so it collects all at once, but keeps only nine bytes of each.
 func (e *Engine) listEntries(
 	clientID string, limit int, entries func(*session, func(uint64, entry) bool),
 ) iter.Seq2[store.Waiting, store.ReadMessage] {
 	return func(yield func(store.Waiting, store.ReadMessage) bool) {
-		var all []store.Waiting
-		var messages []*message
+		var batches []listedBatch
+		listed := 0
 		e.mu.Lock()
 		st := e.state.Load()
 		if s := st.sessions[clientID]; s != nil && limit > 0 {
 			entries(s, func(serial uint64, x entry) bool {
-				all = append(all, s.waitingOf(serial, x))
-				messages = append(messages, x.message)
-				return len(all) < limit
+				if listed%store.ListedAtOnce == 0 {
+					batches = append(batches, listedBatch{})
+				}
+				b := &batches[len(batches)-1]
+				b.messages = append(b.messages, x.message)
+				b.uncertain = append(b.uncertain, s.waitingOf(serial, x).Uncertain)
+				listed++
+				return listed < limit
 			})
 		}
 		e.mu.Unlock()
-		store.YieldWaiting(all, func(from, to int) []*packet.Publish { return e.readWaiting(st, messages[from:to]) }, yield)
+		for _, b := range batches {
+			read := func(from, to int) []*packet.Publish { return e.readWaiting(st, b.messages[from:to]) }
+			if !store.YieldWaiting(e.describeBatch(b), read, yield) {
+				return
+			}
+		}
 	}
+}
+
+// listedBatch is a part of what listEntries has collected.
+type listedBatch struct {
+	messages  []*message
+	uncertain []bool
+}
+
+func (e *Engine) describeBatch(b listedBatch) []store.Waiting {
+	all := make([]store.Waiting, len(b.messages))
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for i, m := range b.messages {
+		all[i] = store.Waiting{Position: m.serial, Size: m.bytes, Uncertain: b.uncertain[i]}
+	}
+	return all
 }
 
 // readWaiting returns the packets of messages, with nil for those that have left the store.

@@ -11,9 +11,9 @@ import (
 // Withdrawer is the part of an Engine that lists and removes the messages that wait for a client. A message waits until
 // Session.Next returns it.
 type Withdrawer interface {
-	// Waiting yields the first messages that wait for a client, at most limit, in the order of the queue. It yields the
-	// queue as it was when the iteration began. In a Cluster, only the node of a connected client can leave out the
-	// messages that Next has returned.
+	// Waiting yields the first messages that wait for a client, at most limit, in the order of the queue. It leaves out
+	// the messages that arrive during the iteration, and may leave out those that go. The loop may call Withdraw. In a
+	// Cluster, only the node of a connected client can leave out the messages that Next has returned.
 	Waiting(clientID string, limit int) iter.Seq2[Waiting, ReadMessage]
 	// Withdraw drops the waiting messages at the given positions, which are in ascending order, and reports each as
 	// Withdrawn. It blocks until that is durable. Even with an error, it returns the messages that it has dropped.
@@ -37,6 +37,10 @@ type Waiting struct {
 // is valid until the iteration continues.
 type ReadMessage func() *packet.Publish
 
+// ListedAtOnce is how many messages Withdrawer.Waiting describes each time it takes a lock. A list of a whole queue
+// may not fit in memory.
+const ListedAtOnce = 4096
+
 // A batch of YieldWaiting has at most readAtOnce messages. It ends when it has reached bytesAtOnce.
 const (
 	readAtOnce  = 256
@@ -44,8 +48,9 @@ const (
 )
 
 // YieldWaiting yields all, and reads their messages on demand. It reads them in batches, because a search by topic
-// needs every one. read returns the messages of all[from:to], with nil for those that it cannot read.
-func YieldWaiting(all []Waiting, read func(from, to int) []*packet.Publish, yield func(Waiting, ReadMessage) bool) {
+// needs every one. read returns the messages of all[from:to], with nil for those that it cannot read. The result is
+// false if yield has ended the iteration.
+func YieldWaiting(all []Waiting, read func(from, to int) []*packet.Publish, yield func(Waiting, ReadMessage) bool) bool {
 	var batch []*packet.Publish
 	var first, current int // the indexes in all of batch[0] and of the message that is being yielded
 	readCurrent := func() *packet.Publish {
@@ -61,13 +66,17 @@ func YieldWaiting(all []Waiting, read func(from, to int) []*packet.Publish, yiel
 	}
 	for current = range all {
 		if !yield(all[current], readCurrent) {
-			return
+			return false
 		}
 	}
+	return true
 }
 
 // HasPosition reports whether position is among positions, which are in ascending order.
 func HasPosition(positions []uint64, position uint64) bool {
+	if len(positions) == 0 || position < positions[0] || position > positions[len(positions)-1] {
+		return false
+	}
 	_, found := slices.BinarySearch(positions, position)
 	return found
 }

@@ -3,6 +3,7 @@ package disk
 import (
 	"cmp"
 	"encoding/binary"
+	"slices"
 
 	"github.com/myelin-mqtt/myelin/internal/core/qos"
 	"github.com/myelin-mqtt/myelin/internal/core/session"
@@ -11,26 +12,29 @@ import (
 )
 
 // backlog is the queue of a session: references to messages, in ascending order of their numbers. As there may be
-// millions, each reference is packed into five to seven bytes, relative to the previous reference. So a backlog can
-// only be read from the front. The engine's lock guards it.
+// millions, each reference is packed into five to seven bytes, relative to the previous reference. So each chunk can
+// only be read from its front. The engine's lock guards it.
 type backlog struct {
 	first, last *chunk
 	at          int    // read position in first
 	n           int    // number of messages
 	bytes       int64  // size of the messages
-	before      uint64 // the first number is stored as the difference to this one
 	end         uint64 // the last number
 	earliest    session.Earliest
 	shared      uint32 // number of messages from shared subscriptions
-	mark        *place // where seek last ended, or nil
-	// A packet identifier is only stored if it does not follow the one before.
-	idBefore, lastID uint16
+	lastID      uint16 // a packet identifier is only stored if it does not follow the one before
 }
 
-// chunk is a block of packed references.
+// chunk is a block of packed references. Only an empty backlog has an empty chunk.
 type chunk struct {
 	next *chunk
 	b    []byte
+	// The first reference is packed relative to base and idBefore. Until pop takes from the chunk, base is the number
+	// of that reference.
+	base     uint64
+	earliest session.Earliest
+	idBefore uint16
+	n        uint16 // number of messages
 }
 
 // The size of chunks starts low, because most queues are short, and doubles up to maxChunk.
@@ -158,18 +162,6 @@ func (h *deliveryOpts) read(head byte, in *reader) {
 
 // push appends a message. r.lsn must be higher than that of every message in the backlog.
 func (l *backlog) push(r *ref) {
-	if l.n == 0 {
-		l.before = r.lsn
-		l.end = r.lsn
-	}
-	packed := r.deliveryOpts
-	if r.qos > 0 {
-		next := qos.Advance(l.lastID, 1)
-		if r.id == next {
-			packed.id = 0
-		}
-		l.lastID = cmp.Or(r.id, next)
-	}
 	need := 1 + binary.MaxVarintLen64 + 2*binary.MaxVarintLen32 + binary.MaxVarintLen16
 	if r.deadline|r.group != 0 {
 		need += 2 * binary.MaxVarintLen32
@@ -191,13 +183,8 @@ func (l *backlog) push(r *ref) {
 		}
 		l.last = c
 	}
-	c.b = binary.AppendUvarint(append(c.b, packed.head()), r.lsn-l.end)
-	c.b = packed.appendRest(binary.AppendUvarint(c.b, uint64(r.size)))
-	l.end = r.lsn
+	l.pack(c, r)
 	l.n++
-	if l.mark != nil {
-		l.mark.left++
-	}
 	l.bytes += int64(r.size)
 	l.earliest.Add(r.deadline)
 	if r.flags&store.Shared != 0 {
@@ -205,74 +192,105 @@ func (l *backlog) push(r *ref) {
 	}
 }
 
+// pack appends a reference to c, which is empty or ends with l.end and l.lastID.
+func (l *backlog) pack(c *chunk, r *ref) {
+	if c.n == 0 {
+		c.base = r.lsn
+		c.idBefore = l.lastID
+		l.end = r.lsn
+	}
+	packed := r.deliveryOpts
+	if r.qos > 0 {
+		next := qos.Advance(l.lastID, 1)
+		if r.id == next {
+			packed.id = 0
+		}
+		l.lastID = cmp.Or(r.id, next)
+	}
+	c.b = binary.AppendUvarint(append(c.b, packed.head()), r.lsn-l.end)
+	c.b = packed.appendRest(binary.AppendUvarint(c.b, uint64(r.size)))
+	c.n++
+	c.earliest.Add(r.deadline)
+	l.end = r.lsn
+}
+
 // pop removes the first message. The backlog must not be empty.
 func (l *backlog) pop() ref {
 	p := l.walk()
 	r := p.next()
-	l.n--
-	if l.n == 0 {
+	l.uncount(&r)
+	c := l.first
+	switch {
+	case l.n == 0:
 		*l = (backlog{})
-		if cap(p.c.b) <= maxSpareBacklog {
-			p.c.b = p.c.b[:0]
-			l.first = p.c
-			l.last = p.c
+		if cap(c.b) <= maxSpareBacklog {
+			*c = chunk{b: c.b[:0]}
+			l.first = c
+			l.last = c
 		}
-		return r
-	}
-	if l.mark != nil && l.mark.left > l.n {
-		l.mark = nil
-	}
-	l.first = p.c
-	l.at = p.at
-	l.before = p.lsn
-	l.idBefore = p.id
-	l.bytes -= int64(r.size)
-	if r.flags&store.Shared != 0 {
-		l.shared--
+	case c.n == 1:
+		l.first = c.next
+		l.at = 0
+	default:
+		c.n--
+		c.base = p.lsn
+		c.idBefore = p.id
+		l.at = p.at
 	}
 	return r
 }
 
-// without returns a backlog that lacks some messages, and passes each of them to removed. gone lists their numbers in
-// ascending order, and must not include the first message. The result takes over the chunks behind the last of these
-// messages, so l must not be used again.
-func (l *backlog) without(gone []uint64, removed func(*ref)) *backlog {
-	kept := new(backlog)
-	restBytes := l.bytes
-	restShared := l.shared
+// uncount subtracts a message from the totals.
+func (l *backlog) uncount(r *ref) {
+	l.n--
+	l.bytes -= int64(r.size)
+	if r.flags&store.Shared != 0 {
+		l.shared--
+	}
+}
+
+// remove repacks the chunks that search selects, without the messages for which gone returns true. The first message of
+// the backlog must stay.
+func (l *backlog) remove(search func(*chunk) bool, gone func(*ref) bool) {
+	var buf []byte
 	var r ref
-	p := l.walk()
-	// The rest is packed relative to the number and the packet identifier before it, so both must stay the same.
-	for p.left > 0 && (len(gone) > 0 || kept.end != p.lsn || kept.lastID != p.id) {
-		r = p.next()
-		restBytes -= int64(r.size)
-		if r.flags&store.Shared != 0 {
-			restShared--
+	var previous *chunk
+	for c := l.first; c != nil; c = c.next {
+		if !search(c) {
+			previous = c
+			continue
 		}
-		if len(gone) > 0 && r.lsn == gone[0] {
-			gone = gone[1:]
-			removed(&r)
-		} else {
-			kept.push(&r)
+		kept := chunk{next: c.next, b: buf[:0]}
+		for p := l.startOf(c); p.left > 0; {
+			if r = p.next(); gone(&r) {
+				l.uncount(&r)
+			} else {
+				l.pack(&kept, &r)
+			}
 		}
+		buf = kept.b
+		switch {
+		case kept.n == 0:
+			previous.next = c.next
+			continue
+		case c == l.last: // it keeps its room for new messages
+			kept.b = append(c.b[:0], buf...)
+		default:
+			kept.b = slices.Clone(buf)
+		}
+		if c == l.first {
+			l.at = 0
+		}
+		*c = kept
+		previous = c
 	}
-	if p.left == 0 {
-		return kept
+	l.last = previous
+	p := l.startOf(l.last)
+	for p.left > 0 {
+		p.next()
 	}
-	if p.at == len(p.c.b) {
-		kept.last.next = p.c.next
-	} else {
-		p.c.b = p.c.b[p.at:]
-		kept.last.next = p.c
-	}
-	kept.last = l.last
-	kept.n += p.left
-	kept.bytes += restBytes
-	kept.shared += restShared
-	kept.end = l.end
-	kept.lastID = l.lastID
-	kept.earliest.Add(uint32(l.earliest))
-	return kept
+	l.end = p.lsn
+	l.lastID = p.id
 }
 
 // place is a position in a backlog.
@@ -285,20 +303,29 @@ type place struct {
 }
 
 // walk returns the position of the first message.
-func (l *backlog) walk() place { return place{l.first, l.at, l.before, l.n, l.idBefore} }
+func (l *backlog) walk() place { return place{l.first, l.at, l.first.base, l.n, l.first.idBefore} }
 
-// seek returns the position of the first message whose number is at least lsn. In a backlog of several chunks, it
-// continues where the last call ended, so that calls with rising numbers read the backlog only once.
-func (l *backlog) seek(lsn uint64) place {
-	p := l.walk()
-	if l.mark != nil && l.mark.lsn < lsn {
-		p = *l.mark
+// startOf returns a position from which the messages of one chunk can be read.
+func (l *backlog) startOf(c *chunk) place {
+	p := place{c, 0, c.base, int(c.n), c.idBefore}
+	if c == l.first {
+		p.at = l.at
 	}
+	return p
+}
+
+// seek returns the position of the first message whose number is at least lsn. If a message precedes it, the position
+// has that message's number.
+func (l *backlog) seek(lsn uint64) place {
+	c := l.first
+	left := l.n
+	for ; c.next != nil && c.next.base < lsn; c = c.next {
+		left -= int(c.n)
+	}
+	p := l.startOf(c)
+	p.left = left
 	for ahead := p; ahead.left > 0 && ahead.next().lsn < lsn; {
 		p = ahead
-	}
-	if p.c != l.first {
-		l.mark = new(p)
 	}
 	return p
 }
@@ -308,6 +335,8 @@ func (p *place) next() ref {
 	if p.at == len(p.c.b) {
 		p.c = p.c.next
 		p.at = 0
+		p.lsn = p.c.base
+		p.id = p.c.idBefore
 	}
 	in := reader{b: p.c.b[p.at:]}
 	head := in.byte()
@@ -325,12 +354,6 @@ func (p *place) next() ref {
 
 // head returns the number of the first message. The backlog must not be empty.
 func (l *backlog) head() uint64 {
-	c := l.first
-	at := l.at
-	if at == len(c.b) {
-		c = c.next
-		at = 0
-	}
-	d, _ := binary.Uvarint(c.b[at+1:])
-	return l.before + d
+	d, _ := binary.Uvarint(l.first.b[l.at+1:])
+	return l.first.base + d
 }

@@ -67,6 +67,9 @@ func TestBacklog(t *testing.T) {
 				t.Fatalf("%d messages of %d bytes, want %d of %d", l.n, l.bytes, len(want), bytes)
 			}
 		}
+		if len(want) == 0 {
+			return
+		}
 		i := 0
 		for p := l.walk(); p.left > 0; i++ {
 			if got := p.next(); !reflect.DeepEqual(got, want[i]) {
@@ -95,7 +98,15 @@ func removeSome(t *rapid.T, l *backlog, all []ref) []ref {
 			shared++
 		}
 	}
-	*l = *l.without(gone, func(r *ref) { removed = append(removed, r.lsn) })
+	l.remove(func(c *chunk) bool { return c.base <= gone[len(gone)-1] }, func(r *ref) bool {
+		if slices.Contains(gone, r.lsn) {
+			removed = append(removed, r.lsn)
+		}
+		return slices.Contains(gone, r.lsn)
+	})
+	if last := left[len(left)-1].lsn; l.end != last {
+		t.Fatalf("the last message is %d, want %d", l.end, last)
+	}
 	if !slices.Equal(removed, gone) || l.shared != shared {
 		t.Fatalf("%v are removed and %d shared ones left, want %v and %d", removed, l.shared, gone, shared)
 	}

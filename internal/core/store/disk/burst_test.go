@@ -1,7 +1,6 @@
 package disk
 
 import (
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,7 +9,6 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
-	"github.com/myelin-mqtt/myelin/packet"
 )
 
 func TestAStartRenewsNoGrace(t *testing.T) {
@@ -67,53 +65,5 @@ func TestAStartRenewsNoGrace(t *testing.T) {
 				t.Errorf("%s: the queue may grow for %v, want %v", c.name, remaining, c.remaining)
 			}
 		})
-	}
-}
-
-// Each gap in a queue lengthens the cursor, which is written again for every message that a full queue drops.
-func TestExpiryLeavesFewGapsInALongQueue(t *testing.T) {
-	const limit, sent = 100, 4000
-	for _, c := range []struct {
-		name      string
-		keepEvery int // the other messages expire
-		want      int // messages left
-	}{
-		{"the queue stays long", 2, sent - limit},
-		{"the rest is within the limit", sent / limit, limit},
-	} {
-		var now atomic.Uint32
-		var expired atomic.Int64
-		e, err := Open(Options{
-			Dir: "data", FS: vfs.NewMem(), Durability: Async, MemTableBytes: smallLogs, CacheBytes: 1, Now: now.Load,
-			Limits: session.Limits{Messages: limit, Growth: session.Growth{Messages: true}},
-			OnDrop: func(string, *packet.Publish, store.Reason) { expired.Add(1) },
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		s := claim(t, e, store.ClaimRequest{ClientID: "phone", Expiry: 100_000}).s
-		s.Detach(100_000, false, nil, 0)
-		lasting := message(t, "a", "lasts", 1, false)
-		fleeting, err := packet.NewPublish(&packet.Message{Topic: "a", QoS: 1, Expiry: 1, HasExpiry: true}, 1000)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for i := range sent {
-			m := fleeting
-			if i%c.keepEvery == 0 {
-				m = lasting
-			}
-			e.send(t, m, store.Target{To: s, QoS: 1})
-		}
-		now.Store(1002)
-		e.DropExpired()
-		e.mu.Lock()
-		cursor := s.(*queue).appendCursor(nil)
-		e.mu.Unlock()
-		if left := e.Stats().Queued; left != c.want || left+int(expired.Load()) != sent || len(cursor) > 3*limit {
-			t.Errorf("%s: %d messages are left, want %d; %d have expired, and the cursor has %d bytes",
-				c.name, left, c.want, expired.Load(), len(cursor))
-		}
-		shut(e)
 	}
 }

@@ -213,7 +213,7 @@ func (r *reader) target() (sid uint64, t deliveryOpts) {
 type span struct{ first, last uint64 }
 
 // appendCursor appends the session's cursor to b. The cursor says which messages the session has finished: all messages
-// up to a certain message number, plus a list of later ranges. The caller holds mu.
+// up to a certain message number, plus the later ranges among those that it has handed out. The caller holds mu.
 func (q *queue) appendCursor(b []byte) []byte {
 	last := q.floor() - 1
 	b = binary.AppendUvarint(b, last)
@@ -222,12 +222,16 @@ func (q *queue) appendCursor(b []byte) []byte {
 	}
 	for _, x := range q.w.handedOut[q.w.begin:] {
 		if x.done && x.lsn > last {
-			b = binary.AppendUvarint(b, x.lsn-last)
-			b = binary.AppendUvarint(b, x.end-x.lsn)
+			b = appendSpan(b, last, span{x.lsn, x.end})
 			last = x.end
 		}
 	}
 	return b
+}
+
+// appendSpan appends a range to a cursor whose last number is given.
+func appendSpan(b []byte, last uint64, s span) []byte {
+	return binary.AppendUvarint(binary.AppendUvarint(b, s.first-last), s.last-s.first)
 }
 
 // parseCursor decodes a cursor, which says which messages a session has finished. It returns the message number up to

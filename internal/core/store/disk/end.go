@@ -55,11 +55,13 @@ func (q *queue) end(l *ending) {
 	}
 	if e.err != nil {
 		e.rememberEnded(q.ClientID())
+		q.deleteGaps(nil)
 	} else {
 		b := e.open.batch
 		e.open.ended = append(e.open.ended, q.ClientID())
 		b.Delete(sidKey('s', q.sid), nil)
 		b.Delete(sidKey('a', q.sid), nil)
+		q.deleteGaps(b)
 		if q.w != nil {
 			for id := range q.w.inbound {
 				b.Delete(idKey('d', q.sid, id), nil)

@@ -124,5 +124,5 @@ func (q *queue) give(moves []store.Move, queued map[uint64]*store.Move) {
 			q.ack(x.LSN)
 		}
 	}
-	q.remove(gone)
+	q.removeListed(gone, func(*ref) {})
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"slices"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -35,7 +34,7 @@ type View struct {
 type viewedSession struct {
 	id       string
 	cursor   uint64              // all messages up to this one are finished
-	finished []span              // ranges of finished messages after the cursor
+	finished *finishedSet        // the finished messages after the cursor, or nil
 	out      map[uint64]recorded // messages in flight, by number
 	ids      numbering
 	n        int
@@ -174,6 +173,9 @@ func (v *View) load(ctx context.Context, bad func(key []byte, err error)) error 
 	if err := v.each(ctx, 'a', v.loadCursor, bad); err != nil {
 		return err
 	}
+	if err := v.each(ctx, 'g', v.loadGaps, bad); err != nil {
+		return err
+	}
 	return v.each(ctx, 'o', v.loadOutbound, bad)
 }
 
@@ -197,9 +199,23 @@ func (v *View) loadCursor(key, val []byte) error {
 	}
 	if s := v.sessions[sidOf(key)]; s != nil {
 		s.cursor = last
-		s.finished = beyond
+		if len(beyond) > 0 {
+			s.finished = new(finishedSet)
+			s.finished.setCursor(beyond)
+		}
 	}
 	return nil
+}
+
+func (v *View) loadGaps(key, val []byte) error {
+	s := v.sessions[sidOf(key)]
+	if s == nil {
+		return nil
+	}
+	if s.finished == nil {
+		s.finished = new(finishedSet)
+	}
+	return s.finished.addRecord(key, val)
 }
 
 func (v *View) loadOutbound(key, val []byte) error {
@@ -218,7 +234,7 @@ func (v *View) loadOutbound(key, val []byte) error {
 
 // done reports whether the session has finished a message.
 func (s *viewedSession) done(lsn uint64) bool {
-	return lsn <= s.cursor || slices.ContainsFunc(s.finished, func(b span) bool { return b.first <= lsn && lsn <= b.last })
+	return lsn <= s.cursor || (s.finished != nil && s.finished.has(lsn))
 }
 
 // count counts the queued messages of each session. It only reads the records of targets, and skips the messages. bad
@@ -299,6 +315,8 @@ func (v *View) describe(key []byte) string {
 		return of()
 	case k == 'a' && len(key) == 9:
 		return "cursor of " + of()
+	case k == 'g' && len(key) == gapKeySize:
+		return "gaps in the queue of " + of()
 	case isUserKey(key):
 		return "user name of " + of()
 	case isConnectionKey(key):

@@ -11,28 +11,50 @@ import (
 // Waiting implements store.Withdrawer.
 func (e *Engine) Waiting(clientID string, limit int) iter.Seq2[store.Waiting, store.ReadMessage] {
 	return func(yield func(store.Waiting, store.ReadMessage) bool) {
-		q, all := e.listWaiting(clientID, limit)
-		store.YieldWaiting(all, func(from, to int) []*packet.Publish { return q.readWaiting(all[from:to]) }, yield)
+		q, last := e.lastQueued(clientID)
+		var some []store.Waiting
+		read := func(from, to int) []*packet.Publish { return q.readWaiting(some[from:to]) }
+		for first, left := uint64(0), limit; q != nil && left > 0; left -= len(some) {
+			some = q.appendWaiting(some[:0], span{first, last}, min(left, store.ListedAtOnce))
+			if len(some) == 0 || !store.YieldWaiting(some, read, yield) {
+				return
+			}
+			first = some[len(some)-1].Position + 1
+		}
 	}
 }
 
-func (e *Engine) listWaiting(clientID string, limit int) (q *queue, all []store.Waiting) {
+// lastQueued returns the session of a client, or nil, and the number of its last message.
+func (e *Engine) lastQueued(clientID string) (q *queue, last uint64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	q = e.sessions.Get(clientID)
-	if q == nil || min(limit, q.n()) <= 0 || e.closing {
-		return nil, nil
+	if q = e.sessions.Get(clientID); q == nil {
+		return nil, 0
 	}
-	all = make([]store.Waiting, min(limit, q.n()))
-	p := q.wait.Load().walk()
-	for i := range all {
+	return q, q.last
+}
+
+// appendWaiting appends the first queued messages in a range to an empty list, at most limit.
+func (q *queue) appendWaiting(list []store.Waiting, in span, limit int) []store.Waiting {
+	e := q.e
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	b := q.wait.Load()
+	if b == nil || e.closing {
+		return list
+	}
+	p := b.seek(in.first)
+	for range min(limit, p.left) {
 		r := p.next()
-		all[i] = q.waitingOf(&r)
+		if r.lsn > in.last {
+			break
+		}
+		list = append(list, q.waitingOf(&r))
 	}
-	if p.lsn > e.written { // after a crash, another message would get the position of one that was not written
+	if min(p.lsn, in.last) > e.written { // after a crash, another message would get the position of one that was not written
 		e.requestCommit(nil, 0)
 	}
-	return q, all
+	return list
 }
 
 // waitingOf describes a queued message. The caller holds mu.
@@ -71,7 +93,11 @@ func (e *Engine) Withdraw(ctx context.Context, clientID string, positions []uint
 		e.mu.Unlock()
 		return nil, err
 	}
-	dropped = q.withdraw(positions)
+	dropped = make([]store.Waiting, 0, len(positions))
+	q.removeListed(positions, func(r *ref) {
+		q.lose(r.lsn, store.Withdrawn)
+		dropped = append(dropped, q.waitingOf(r))
+	})
 	committed := make(commitResult, 1)
 	e.requestCommit(committed, 0)
 	e.unlock()
@@ -81,36 +107,6 @@ func (e *Engine) Withdraw(ctx context.Context, clientID string, positions []uint
 		err = ctx.Err()
 	}
 	return dropped, err
-}
-
-// withdraw drops the queued messages at the given positions. The caller holds mu.
-func (q *queue) withdraw(positions []uint64) (dropped []store.Waiting) {
-	if q.n() == 0 || len(positions) == 0 {
-		return nil
-	}
-	gone := make([]uint64, 0, len(positions))
-	dropped = make([]store.Waiting, 0, len(positions))
-	for p := q.wait.Load().walk(); p.left > 0 && len(gone) < len(positions); {
-		r := p.next()
-		if store.HasPosition(positions, r.lsn) {
-			q.lose(r.lsn, store.Withdrawn)
-			gone = append(gone, r.lsn)
-			dropped = append(dropped, q.waitingOf(&r))
-		}
-	}
-	// Each message that leaves at the front would shift the ranges of an earlier withdrawal. So the first goes last.
-	if len(gone) > 1 && q.hasGaps() {
-		q.remove(gone[1:])
-		gone = gone[:1]
-	}
-	q.remove(gone)
-	return dropped
-}
-
-// hasGaps reports whether messages behind the first queued one have left the queue. The caller holds mu.
-func (q *queue) hasGaps() bool {
-	w := q.w
-	return w != nil && len(w.handedOut) > 0 && w.handedOut[len(w.handedOut)-1].lsn > q.waiting()
 }
 
 // commitResult receives the result of one commit.

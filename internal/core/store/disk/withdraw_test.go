@@ -3,6 +3,7 @@ package disk
 import (
 	"fmt"
 	"math"
+	"runtime"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -46,5 +47,27 @@ func TestWithdrawalSurvivesCrash(t *testing.T) {
 		if got := fmt.Sprint(left); got != c.want {
 			t.Errorf("after a crash %s wait, want %s", got, c.want)
 		}
+	}
+}
+
+func TestListingALongQueueTakesLittleMemory(t *testing.T) {
+	const n = 25 * store.ListedAtOnce
+	e := open(t, Options{Dir: "data", FS: vfs.NewMem(), MemTableBytes: smallLogs}, storetest.Limits{})
+	defer shut(e)
+	q := claim(t, e, store.ClaimRequest{ClientID: "pump", Expiry: 100}).s.(*queue)
+	e.mu.Lock()
+	for lsn := range uint64(n) {
+		q.push(&ref{lsn: 1 + lsn})
+	}
+	e.mu.Unlock()
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	listed := 0
+	for range e.Waiting("pump", math.MaxInt) {
+		listed++
+	}
+	runtime.ReadMemStats(&after)
+	if used := after.TotalAlloc - before.TotalAlloc; listed != n || used > 8*n {
+		t.Errorf("listing %d messages has allocated %d bytes, want %d messages and at most %d bytes", listed, used, n, 8*n)
 	}
 }

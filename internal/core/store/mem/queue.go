@@ -260,18 +260,22 @@ func (q *queue) recount(before session.Amount, was uint64) {
 // remove calls classify for each queued message in order. The first result of classify says whether to remove the
 // message, and the second whether to stop after it. The caller holds the lock.
 func (q *queue) remove(classify func(*store.Delivery) (gone, last bool)) {
-	var kept, removed []store.Delivery
-	for i, last := q.head, false; i < len(q.items) && !last; i++ {
+	const marked = 0 // no message has this number
+	end := q.head
+	for last := false; end < len(q.items) && !last; end++ {
 		var gone bool
-		if gone, last = classify(&q.items[i]); gone {
-			removed = append(removed, q.items[i])
-		} else {
-			kept = append(kept, q.items[i])
+		if gone, last = classify(&q.items[end]); gone {
+			q.items[end].LSN = marked
 		}
 	}
-	copy(q.items[q.head:], removed)
-	copy(q.items[q.head+len(removed):], kept)
-	for range removed {
+	kept := end // the messages that stay move back, so that the others end up at the front
+	for i := end - 1; i >= q.head; i-- {
+		if q.items[i].LSN != marked {
+			kept--
+			q.items[i], q.items[kept] = q.items[kept], q.items[i]
+		}
+	}
+	for range kept - q.head {
 		q.pop()
 	}
 }

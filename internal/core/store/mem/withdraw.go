@@ -1,8 +1,10 @@
 package mem
 
 import (
+	"cmp"
 	"context"
 	"iter"
+	"slices"
 
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -15,21 +17,35 @@ func (e *Engine) Waiting(clientID string, limit int) iter.Seq2[store.Waiting, st
 		if q == nil {
 			return
 		}
-		q.mu.Lock()
-		all := make([]store.Waiting, min(limit, q.n()))
-		messages := make([]*packet.Publish, len(all))
-		for i := range all {
-			d := &q.items[q.head+i]
-			all[i] = waitingOf(d)
-			messages[i] = d.Msg
-		}
-		q.mu.Unlock()
-		for i, w := range all {
-			if !yield(w, func() *packet.Publish { return messages[i] }) {
+		end := q.Tail()
+		var some []store.Delivery
+		var current *store.Delivery
+		read := func() *packet.Publish { return current.Msg }
+		for first, left := uint64(0), limit; left > 0; left -= len(some) {
+			some = q.appendWaiting(some[:0], first, end, min(left, store.ListedAtOnce))
+			if len(some) == 0 {
 				return
 			}
+			for i := range some {
+				if current = &some[i]; !yield(waitingOf(current), read) {
+					return
+				}
+			}
+			first = current.LSN + 1
 		}
 	}
+}
+
+// appendWaiting appends the first queued messages whose numbers are at least first and below end, at most limit.
+func (q *queue) appendWaiting(list []store.Delivery, first, end uint64, limit int) []store.Delivery {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	byNumber := func(d store.Delivery, lsn uint64) int { return cmp.Compare(d.LSN, lsn) }
+	queued := q.items[q.head:]
+	from, _ := slices.BinarySearchFunc(queued, first, byNumber)
+	queued = queued[from:]
+	n, _ := slices.BinarySearchFunc(queued, end, byNumber)
+	return append(list, queued[:min(n, limit)]...)
 }
 
 // Withdraw implements store.Withdrawer.
