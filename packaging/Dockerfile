@@ -1,5 +1,5 @@
 # docker build -f packaging/Dockerfile -t myelin .
-# docker run -p 1883:1883 -v myelin:/data myelin
+# docker run -p 1883:1883 -p 8883:8883 -p 8884:8884 -p 8090:8090 -v myelin:/data myelin
 FROM golang:1.26 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
@@ -19,9 +19,11 @@ COPY --from=build --chown=65532:65532 /private/ /
 COPY --from=build /skeleton/ /
 USER 65532:65532
 VOLUME /data
-# Listen on all interfaces: `docker run -p` decides which ports are reachable.
-ENV MYELIN_DATA=/data MYELIN_LISTEN=tcp://:1883,ws://:8083/mqtt
+# `serve --init` keeps myelin.yaml in the working directory, unless MYELIN_CONFIG names another file.
+WORKDIR /data
+# Until the user names the host, its loopback address is the only known way to the published ports.
+ENV MYELIN_DATA=/data MYELIN_INIT_NAME=127.0.0.1
 EXPOSE 1883 8083 8090 8883 8884
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["/myelin"]
-CMD ["serve"]
+CMD ["serve", "--init"]

@@ -4,10 +4,7 @@ name: myelin
 services:
   myelin:
     build: {context: .., dockerfile: packaging/Dockerfile}
-    command: [serve, --init]
     environment:
-      MYELIN_CONFIG: /data/myelin.yaml
-      MYELIN_LISTEN: "" # the image's value would override the listeners of the file
       MYELIN_TLS_NAMES: ${BROKER_HOST:?set it to the address under which devices reach this machine}
     ports: ["1883:1883", "8883:8883", "8884:8884", "8090:8090"]
     volumes: ["data:/data"]

@@ -122,7 +122,7 @@ func TestKeysCoverConfig(t *testing.T) {
 		"Quotas.Users", "Quotas.Roles", "Quotas.Listeners", "Authentication.Listeners", "Authentication.Patience", "Authentication.Logger",
 		"Authentication.Node", "Authentication.SameFiles", "Authentication.CertificateRoles",
 		"Source.File", "Source.EmptyFile", "Source.Listeners", "Source.QueueLimitsSet.Messages", "Source.QueueLimitsSet.Bytes",
-		"Source.QueueLimitsSet.TotalMessages",
+		"Source.QueueLimitsSet.TotalMessages", "Source.EarlierImport",
 		"Authentication.Stored.Table", "Authentication.Stored.OnlyMarkedPlain", "Authentication.Stored.Replaced",
 		"Authentication.Service.Body", "Authentication.Service.TopicBody", "Authentication.Service.Header", // only the file sets them
 	} {

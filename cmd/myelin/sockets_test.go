@@ -34,7 +34,8 @@ func TestSockets(t *testing.T) {
 			at := [3]string{free(t), free(t), filepath.Join(dir, "s")}
 			conf := filepath.Join(dir, "myelin.yaml")
 			text := fmt.Sprintf("listeners:\n  - {url: 'tcp://:1', systemd: mqtt}\n"+
-				"  - {url: 'unix:///nowhere', systemd: local}\n  - tcp://%s\ndurability: memory\nhttp: {listen: off}\n", at[0])
+				"  - {url: 'unix:///nowhere', systemd: local}\n  - tcp://%s\ndurability: memory\nhttp: {listen: off}\n"+
+				"allow_unauthenticated: true\n", at[0])
 			if err := os.WriteFile(conf, []byte(text), 0o600); err != nil {
 				t.Fatal(err)
 			}

@@ -188,7 +188,8 @@ func envLayers(c *cobra.Command, p Process) (own, general layer, faults fault.Fa
 func (p Process) brokerSettings() func(name string) bool {
 	keys := sync.OnceValue(p.keys)
 	return func(name string) bool {
-		return name == "MYELIN_CONFIG" || slices.ContainsFunc(keys(), func(k config.Key) bool { return k.Env == name })
+		isSetting := func(k config.Key) bool { return k.Env == name }
+		return name == "MYELIN_CONFIG" || name == initNameVariable || slices.ContainsFunc(keys(), isSetting)
 	}
 }
 

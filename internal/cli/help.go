@@ -33,7 +33,8 @@ func groupCommands(root *cobra.Command) *cobra.Command {
 func serveUsage(c *cobra.Command) error {
 	common := pflag.NewFlagSet("", pflag.ContinueOnError)
 	common.SortFlags = false
-	for name := range strings.FieldsSeq("init name tls-only key login-link config data listen http-listen limits-memory log-level") {
+	const names = "init name tls-only key insecure login-link config data listen http-listen limits-memory log-level"
+	for name := range strings.FieldsSeq(names) {
 		common.AddFlag(c.Flags().Lookup(name))
 	}
 	_, err := fmt.Fprintf(c.OutOrStderr(), "Usage:\n  %s\n\nExamples:\n%s\n\nCommon flags:\n%s\nEvery setting is also a flag. `man "+

@@ -20,6 +20,10 @@ import (
 // firstFile is the default name of the configuration file that `myelin init` generates.
 const firstFile = "myelin.yaml"
 
+// initNameVariable provides the default of --name. The container image sets it, because a container's own addresses do
+// not lead to its published ports. Unlike a setting in the environment, it does not override an existing file.
+const initNameVariable = "MYELIN_INIT_NAME"
+
 func initCommand(p Process) *cobra.Command {
 	var s settings
 	var first firstStart
@@ -66,7 +70,7 @@ func initCommand(p Process) *cobra.Command {
 func initFolder(c *cobra.Command, s *settings, first *firstStart) error {
 	const forService = "`sudo myelin init --service` sets up the system service"
 	s.file = cmp.Or(s.file, firstFile)
-	switch err := first.write(s.file, s.parts); {
+	switch err := first.write(s); {
 	case err != nil && s.file == serviceFile:
 		return withHint(err, forService)
 	case errors.Is(err, fs.ErrExist):
@@ -111,16 +115,24 @@ func createKeys(c *cobra.Command, s *settings) (data string) {
 // unreadFile detects that serve is about to ignore a myelin.yaml in the working directory, because no configuration
 // file was specified. It returns the name of the ignored file, or "" if there is none.
 //
-// It returns an error if ignoring the file would turn off authentication. That happens if the file enables stored users
-// for a data directory, and the broker would now open the same directory without them.
+// It returns an error if the broker would lack the protection that the file asks for, or may ask for. A broker that
+// was given a store of its own is a second broker, to which the file does not apply.
 func unreadFile(s *settings, cfg config.Config) (string, error) {
 	if fi, err := os.Stat(firstFile); s.file != "" || err != nil || !fi.Mode().IsRegular() {
 		return "", nil
 	}
-	meant, _ := (&settings{file: firstFile, env: s.env, parts: s.parts}).load() // a fault elsewhere in the file does not matter here
-	if meant.StoredUsers && !cfg.StoredUsers && cfg.Durability != "memory" && sameFile(meant.Data, cfg.Data) {
-		return "", Usage("without "+firstFile+" the broker would open "+cfg.Data+" and ignore its users and rules",
-			"start it with `myelin serve --init`, or specify another directory with --data")
+	meant, err := (&settings{file: firstFile, env: s.env, parts: s.parts}).load()
+	sameStore := cfg.Durability != "memory" && sameFile(meant.Data, cfg.Data)
+	defaultStore := cfg.Durability != "memory" && cfg.Data == config.Default().Data
+	isOpen := (sameStore || defaultStore) && daemon.OpenByDefault(cfg)
+	const hint = "start the broker with `myelin serve --config " + firstFile + "`; to ignore the file, add --allow-unauthenticated"
+	switch {
+	case isOpen && err != nil:
+		return "", Usage(firstFile+" has errors and is not used, so the broker would accept every client", hint)
+	case isOpen && daemon.RestrictsAccess(meant):
+		return "", Usage(firstFile+" restricts access but is not used, so the broker would accept every client", hint)
+	case sameStore && meant.StoredUsers && !cfg.StoredUsers && !cfg.AllowUnauthenticated:
+		return "", Usage("without "+firstFile+" the broker would open "+cfg.Data+" and ignore its users and rules", hint)
 	}
 	return firstFile, nil
 }
@@ -130,7 +142,7 @@ type firstStart struct{ config.First }
 
 func (f *firstStart) with(c *cobra.Command) {
 	c.Flags().StringArrayVar(&f.Names, "name", nil,
-		"`host` name or IP address that devices connect to, for the new file; required in a container")
+		"`host` name or IP address that devices connect to, for the new file (environment: "+initNameVariable+")")
 	c.Flags().BoolVar(&f.TLSOnly, "tls-only", false, "omit port 1883 from the new file")
 	c.Flags().StringVar(&f.Key, "key", config.Default().TLS.AuthorityKey,
 		"`kind` of TLS keys to set in the new file: rsa works with all devices, ecdsa uses less CPU")
@@ -138,7 +150,11 @@ func (f *firstStart) with(c *cobra.Command) {
 }
 
 // write generates the configuration file. It fails with fs.ErrExist if the file already exists.
-func (f *firstStart) write(file string, parts []part.Part) error {
+func (f *firstStart) write(s *settings) error {
+	if name := config.Getenv(s.env)(initNameVariable); name != "" && len(f.Names) == 0 {
+		f.Names = []string{name}
+	}
+	file := s.file
 	if f.Data != "" { // a relative name in the file would begin at the file's folder
 		abs, err := filepath.Abs(f.Data)
 		if err != nil {
@@ -146,7 +162,7 @@ func (f *firstStart) write(file string, parts []part.Part) error {
 		}
 		f.Data = abs
 	}
-	text, err := f.Text(part.Settings(parts)...)
+	text, err := f.Text(part.Settings(s.parts)...)
 	if err != nil {
 		return err
 	}
@@ -155,7 +171,7 @@ func (f *firstStart) write(file string, parts []part.Part) error {
 		return withHint(fmt.Errorf("write the configuration: %w", err), readable.WriteHint(filepath.Dir(file), err))
 	}
 	_, err = w.WriteString(text)
-	if err = errors.Join(err, w.Sync(), w.Close()); err != nil { // a part of the file would leave the listeners open to all
+	if err = errors.Join(err, w.Sync(), w.Close()); err != nil { // the next start would use a part of the file
 		return errors.Join(fmt.Errorf("write the configuration: %w", err), os.Remove(file))
 	}
 	return nil
@@ -177,7 +193,7 @@ func (f *firstStart) prepare(c *cobra.Command, s *settings, asked bool) (wrote b
 			f.Data = flag.Value
 		}
 	}
-	switch err := f.write(s.file, s.parts); {
+	switch err := f.write(s); {
 	case err == nil:
 		fmt.Fprintf(c.ErrOrStderr(), "myelin: note: wrote %s\n", s.file)
 		return true, nil

@@ -2,16 +2,18 @@ package cli
 
 import (
 	"math"
+	"slices"
 
 	"github.com/spf13/cobra"
 
+	"github.com/myelin-mqtt/myelin/internal/server/config"
 	"github.com/myelin-mqtt/myelin/internal/server/daemon"
 )
 
 func serveCommand(p Process) *cobra.Command {
 	var s settings
 	var first firstStart
-	var link, initial bool
+	var link, initial, insecure bool
 	c := &cobra.Command{
 		Use:   "serve",
 		Short: "Run the broker",
@@ -22,11 +24,17 @@ func serveCommand(p Process) *cobra.Command {
 			"limits section, or MYELIN_LIMITS_MAX_INFLIGHT. `myelin config check` validates all three. SIGHUP reloads the file.",
 		Example: "  myelin serve\n" +
 			"  myelin serve --init\n" +
-			"  myelin serve --listen tcp://:1883 --listen unix:///run/myelin.sock\n" +
+			"  myelin serve --listen tcp://localhost:1883 --listen unix:///run/myelin.sock\n" +
 			"  myelin serve --config myelin.yaml --log-level debug",
 		Args: NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			signals := daemon.HangUps() // before the file is read, so that no later change is missed
+			if insecure {
+				if initial || s.file != "" {
+					return Usage("--insecure cannot be used with a configuration file", "set `allow_unauthenticated: true` in the file")
+				}
+				s.openToAll()
+			}
 			wrote, err := first.prepare(c, &s, initial)
 			if err != nil {
 				return err
@@ -64,7 +72,18 @@ func serveCommand(p Process) *cobra.Command {
 	c.Flags().BoolVar(&link, "login-link", false, "print a login link for the web UI")
 	c.Flags().BoolVar(&initial, "init", false,
 		"use "+firstFile+" or the --config file, create it if missing, and print the addresses and a login link")
+	c.Flags().BoolVar(&insecure, "insecure", false,
+		"for tests: accept every client from every machine, by default on tcp://:1883 and ws://:8083/mqtt")
 	first.with(c)
 	c.SetUsageFunc(serveUsage)
 	return c
+}
+
+// openToAll adds the settings that --insecure stands for. Listeners that the user has specified are kept.
+func (s *settings) openToAll() {
+	s.flags = append(s.flags, config.Flag{Name: "allow-unauthenticated", Value: "true"})
+	isListener := func(f config.Flag) bool { return f.Name == "listen" }
+	if !slices.ContainsFunc(s.flags, isListener) && config.Getenv(s.env)("MYELIN_LISTEN") == "" {
+		s.flags = append(s.flags, config.Flag{Name: "listen", Value: "tcp://:1883"}, config.Flag{Name: "listen", Value: "ws://:8083/mqtt"})
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 
@@ -89,6 +90,9 @@ func (c *conversion) finishMethods() {
 	if m := c.open[0].methods; same && len(m) > 0 {
 		c.set("authentication.methods", "["+strings.Join(m, ", ")+"]", line{})
 	}
+	if i := slices.IndexFunc(c.open, (*listener).admitsStrangers); same && i >= 0 {
+		c.set("allow_unauthenticated", "true", c.open[i].applied["allow_anonymous"])
+	}
 	for _, l := range c.open {
 		switch {
 		case same:
@@ -103,6 +107,13 @@ func (c *conversion) finishMethods() {
 			c.note(l.at, "%s", why)
 		}
 	}
+}
+
+// admitsStrangers reports whether a listener accepts clients from other machines without any credentials.
+func (l *listener) admitsStrangers() bool {
+	isLocal := l.port == "0" || l.host == "localhost" || net.ParseIP(l.host).IsLoopback()
+	needsCertificate := l.secure() && l.own.is("require_certificate")
+	return len(l.methods) == 0 && !isLocal && !needsCertificate
 }
 
 // finishShared translates options that are global in Myelin, but belong to a listener in Mosquitto.

@@ -19,7 +19,7 @@ import (
 func (c *conversion) write(file string) []byte {
 	b := new(bytes.Buffer)
 	fmt.Fprintf(b,
-		"# Created by `myelin config import` from %s.\n"+
+		"# Converted from %s by `myelin config import`.\n"+
 			"# `myelin config check` checks it; docs/reference/configuration.md lists all keys.\n"+
 			"# Limits without a line number are Mosquitto's defaults.\n\n",
 		phrase.Printable(file))

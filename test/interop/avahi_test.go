@@ -20,7 +20,7 @@ func TestAvahi(t *testing.T) {
 	isolate(t, func() {
 		t.Chdir(t.TempDir())
 		startAvahi(t)
-		startDaemon(t, "broker", exec.Command("myelin", "serve", "--listen", "tcp://:1883", "--data", "data"))
+		startDaemon(t, "broker", exec.Command("myelin", "serve", "--listen", "tcp://:1883", "--allow-unauthenticated", "--data", "data"))
 		wait.Until(t, "a message for hub.local", func() bool { return publishWith("-h", "hub.local").Run() == nil })
 		outputOf(t, publishWith("-h", "HUB.local.", "--bind", "192.0.2.1"))
 		execute(t, "myelin", "probe", "mqtt://hub.local")

@@ -95,6 +95,8 @@ func (d doors) file(r *reloading, urls [3]string, last string) string {
 		text += "authentication: {methods: [password_file], password_file: users}\n"
 	case strings.Contains(text, "password_file"):
 		text += "authentication: {password_file: users}\n"
+	default:
+		text += "allow_unauthenticated: true\n"
 	}
 	return text
 }

@@ -1,4 +1,4 @@
-# Created by `myelin config import` from listeners.conf.
+# Converted from listeners.conf by `myelin config import`.
 # `myelin config check` checks it; docs/reference/configuration.md lists all keys.
 # Limits without a line number are Mosquitto's defaults.
 

@@ -1,10 +1,11 @@
-# Created by `myelin config import` from old.conf.
+# Converted from old.conf by `myelin config import`.
 # `myelin config check` checks it; docs/reference/configuration.md lists all keys.
 # Limits without a line number are Mosquitto's defaults.
 
 listeners:
   - url: tcp://192.0.2.7:1884 # old.conf:3
     access: {max_connections: 500}
+allow_unauthenticated: true # old.conf:2
 limits:
   max_inflight: 65535 # old.conf:7
   max_packet_size: 2000000

@@ -7,6 +7,9 @@ type Authorization struct {
 	// previous rules stay in effect. A relative path in the configuration file is relative to that file's directory.
 	// Empty: everything is allowed.
 	Policy string `key:"policy,file"`
+	// Whether a broker that has had an ACL may run without one, so that every client can use every topic. It has no
+	// effect while there is an ACL.
+	AllowAll bool `key:"allow_all"`
 	// Format of the ACL file: YAML or Mosquitto's format. `auto`: YAML if the file name ends in .yaml or .yml,
 	// otherwise Mosquitto.
 	Format string `key:"format" default:"auto" words:"auto yaml mosquitto"`

@@ -35,6 +35,9 @@ type Config struct {
 	// What an acknowledgement guarantees: `fsync`: the message is on disk; `async`: it will be on disk within a second;
 	// `memory`: nothing survives a broker stop, and `data` is not used.
 	Durability string `key:"durability" default:"fsync" words:"fsync async memory" reload:"restart"`
+	// Whether listeners without an authentication method may accept every client. `false`: the broker refuses to start
+	// if other machines can reach such a listener, or if it has had users; see docs/reference/access.md.
+	AllowUnauthenticated bool `key:"allow_unauthenticated"`
 	// Whether clients with an empty client ID are accepted and assigned one. `false`: they are refused.
 	AllowEmptyClientID bool `key:"allow_empty_client_id" default:"true"`
 	// Loopback address (`127.0.0.1:6060`) that serves Go's profiles under /debug/pprof/. Empty: off.
@@ -68,6 +71,9 @@ type Source struct {
 	EmptyFile string  // the name of the file, if it has nothing but comments
 	Listeners []Fault // the place of each listener; none for the default ones
 	Parts     []Part  // the parts whose sections were read
+	// EarlierImport says that `myelin config import` wrote the listeners before allow_unauthenticated existed. It left
+	// a listener without authentication only if Mosquitto's configuration allowed anonymous clients.
+	EarlierImport bool
 	// QueueLimitsSet says which queue limits the user has set explicitly. Queues may exceed a default limit, but not
 	// an explicit one.
 	QueueLimitsSet struct{ Messages, Bytes, TotalMessages bool }

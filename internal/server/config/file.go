@@ -1,6 +1,7 @@
 package config
 
 import (
+	"bytes"
 	"errors"
 	"io/fs"
 	"path/filepath"
@@ -15,6 +16,9 @@ import (
 
 // maxFile is the largest size of a configuration file, in MiB.
 const maxFile = 1
+
+// earlierImportMark identifies the files that Source.EarlierImport describes. Nothing writes it any more.
+const earlierImportMark = "# Created by `myelin config import` from "
 
 // Defaults returns what c would be if its file were empty, and nothing else set a value.
 func (c Config) Defaults() Config {
@@ -92,6 +96,7 @@ func (l *loader) document() *yaml.Node {
 		l.fault(Fault{Where: l.file}, "cannot read the file: "+readable.Cause(err).Error(), hint)
 		return nil
 	}
+	l.cfg.Source.EarlierImport = bytes.Contains(text, []byte(earlierImportMark))
 	root, faults := yamlfile.Parse(l.file, text, maxFile)
 	l.add(faults)
 	return root

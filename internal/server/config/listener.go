@@ -140,6 +140,21 @@ func (n Listener) AllowsAnonymous(c Config) bool {
 	return len(methods) == 0 || slices.Contains(methods, auth.Anonymous)
 }
 
+// Unguarded reports whether no setting says which clients the listener accepts: it has no authentication method, not
+// even `anonymous`, and requires no certificate.
+func (n Listener) Unguarded(c Config) bool {
+	return !c.StoredUsers && len(n.Settings(c).Authentication.Methods) == 0 && !n.requiresCertificate()
+}
+
+func (n Listener) requiresCertificate() bool { return n.TLS != nil && n.TLS.ClientCerts == "required" }
+
+// Authenticates reports whether any listener checks credentials.
+func (c Config) Authenticates() bool {
+	checking := slices.DeleteFunc(auth.Names(), func(method string) bool { return method == auth.Anonymous })
+	usesCertificates := func(n Listener) bool { return n.requiresCertificate() || n.NamesUsers() }
+	return c.StoredUsers || c.UsesMethod(checking...) || slices.ContainsFunc(c.Listeners, usesCertificates)
+}
+
 // UsesMethod reports whether one of the methods of authentication is configured, in general or for a listener.
 func (c Config) UsesMethod(names ...string) bool {
 	all := slices.Clone(c.Authentication.Methods)

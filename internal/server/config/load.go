@@ -86,6 +86,7 @@ func (l *loader) put(k setting.Key, v string, at Fault) {
 	case k.Kind == URLs:
 		l.cfg.Listeners = nil
 		l.listeners = nil
+		l.cfg.Source.EarlierImport = false
 	case k.Kind == setting.Texts:
 		k.Value(l.cfg.holder(k)).SetZero()
 	}
@@ -121,7 +122,7 @@ func (l *loader) readEnv(env []string) {
 // cli or belongs to the program's launcher.
 func foreignEnv(name string) bool {
 	switch name {
-	case "MYELIN_CONFIG", "MYELIN_CPUPROFILE", "MYELIN_PORT":
+	case "MYELIN_CONFIG", "MYELIN_CPUPROFILE", "MYELIN_INIT_NAME", "MYELIN_PORT":
 		return true
 	}
 	return strings.HasPrefix(name, "MYELIN_PORT_") || strings.HasPrefix(name, "MYELIN_SERVICE_")

@@ -27,8 +27,12 @@ func (d *daemon) openAuthentication() (stop func(), err error) {
 		return nil, err
 	}
 	d.warnOfOpenListeners(d.Started)
-	if d.Authenticator.AllowsEveryone() && !slices.ContainsFunc(d.Started.Listeners, func(l config.Listener) bool { return !l.Local() }) {
+	isPublic := slices.ContainsFunc(d.Started.Listeners, func(l config.Listener) bool { return !l.Local() })
+	switch everyone := d.Authenticator.AllowsEveryone(); {
+	case everyone && !isPublic:
 		d.Log.Info("programs on this machine may connect without authentication")
+	case everyone && d.Started.AllowUnauthenticated:
+		d.Log.Info("every client may connect without authentication")
 	}
 	return d.Authenticator.Close, nil
 }

@@ -182,6 +182,10 @@ func (d *daemon) openBroker(ctx context.Context) (stop func(), err error) {
 	if err := takeSockets(o.Listeners, c, d.Env); err != nil {
 		return nil, err
 	}
+	d.sockets = socketAddresses(o.Listeners)
+	if err := d.checkSockets(c); err != nil {
+		return nil, err
+	}
 	d.stopReloads = func() {}
 	o.Events.Connected = func(c *broker.Client, _ bool) { acl.Connected(c) }
 	o.Events.Started = func() {
@@ -194,6 +198,7 @@ func (d *daemon) openBroker(ctx context.Context) (stop func(), err error) {
 	if err != nil {
 		return nil, DataHint(err, c.Data)
 	}
+	d.recordSafeguards(c)
 	warnFewFiles(d.Broker, c, d.Log)
 	d.warnOfRetainLimits(c)
 	d.warnOfQuotaRoles(c)
@@ -245,6 +250,7 @@ type daemon struct {
 	load      func() (config.Config, error)
 	manager   *systemd.Manager // nil: none
 	signals   <-chan os.Signal
+	sockets   map[string]net.Addr // see socketAddresses
 	// stopReloads stops the goroutine that reloads on SIGHUP.
 	stopReloads func()
 	serving     bool

@@ -16,7 +16,7 @@ import (
 // own are the keys that this package acts on itself; the scripts of cmd/myelin show what they do.
 var own = []string{
 	"pprof", "log.level", "log.file", "log.format", "authorization.policy",
-	"authorization.format", "authorization.subscribe",
+	"authorization.format", "authorization.subscribe", "authorization.allow_all", "allow_unauthenticated",
 }
 
 func isOwn(k config.Key) bool {

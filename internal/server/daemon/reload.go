@@ -128,6 +128,12 @@ func (d *daemon) prepare(next config.Config) (u *update, err error) {
 	if err := Check(next, d.parts, d.Env, io.Discard); err != nil {
 		return nil, err
 	}
+	if err := checkKept(safeguardsOf(*d.Current.Load()), next, "the broker"); err != nil { // it may have no data directory
+		return nil, err
+	}
+	if err := d.checkSockets(next); err != nil {
+		return nil, err
+	}
 	// What follows fails only if a file has changed since the check.
 	u = &update{next: next}
 	faults := make([]error, 3)
@@ -201,6 +207,7 @@ func (d *daemon) commit(u *update) {
 
 // report records and logs a configuration that has taken effect.
 func (d *daemon) report(u *update) api.Reloaded {
+	d.recordSafeguards(u.next)
 	d.warnOfOpenListeners(u.next)
 	d.warnOfQuotaRoles(u.next)
 	live := []string{}

@@ -103,6 +103,30 @@ func takeSockets(to []broker.Listener, c config.Config, env []string) error {
 	return nil
 }
 
+// checkSockets returns an error for each listener without authentication whose socket from systemd is open to other
+// machines. The listener's URL does not show that, because a named socket can have any address.
+func (d *daemon) checkSockets(c config.Config) error {
+	var faults fault.Faults
+	for _, l := range c.Listeners {
+		at, isTCP := d.sockets[l.URL].(*net.TCPAddr)
+		if isTCP && !at.IP.IsLoopback() && !mayBePublic(l, c) {
+			faults = append(faults, publicListener(fault.Fault{Where: "systemd's socket on " + at.String()}, l))
+		}
+	}
+	return faults.Err()
+}
+
+// socketAddresses returns the addresses of the sockets that takeSockets has assigned, by the URL of their listener.
+func socketAddresses(listeners []broker.Listener) map[string]net.Addr {
+	all := map[string]net.Addr{}
+	for _, l := range listeners {
+		if l.Open != nil {
+			all[l.URL] = l.Open.Addr()
+		}
+	}
+	return all
+}
+
 // ownsSocket reports whether the socket s is meant for the listener l.
 func ownsSocket(l config.Listener, s systemd.Socket) bool {
 	if l.Systemd != "" {

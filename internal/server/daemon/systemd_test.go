@@ -8,9 +8,29 @@ import (
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/server/config"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/test/wait"
 )
+
+// TestCheckSockets checks that the address of systemd's socket decides whether a listener is local, and not its URL.
+func TestCheckSockets(t *testing.T) {
+	const url = "tcp://localhost:1883"
+	for _, x := range []struct {
+		at             net.IP
+		allow, refused bool
+	}{
+		{at: net.IPv6loopback},
+		{at: net.IPv6unspecified, refused: true},
+		{at: net.IPv6unspecified, allow: true},
+	} {
+		d := &daemon{sockets: map[string]net.Addr{url: &net.TCPAddr{IP: x.at, Port: 1883}}}
+		err := d.checkSockets(config.Config{Listeners: []config.Listener{{URL: url, Systemd: "mqtt"}}, AllowUnauthenticated: x.allow})
+		if (err != nil) != x.refused {
+			t.Errorf("%+v: got %v, want an error: %v", x, err, x.refused)
+		}
+	}
+}
 
 // TestIsHealthy checks that the watchdog is not fed while an event loop is blocked.
 func TestIsHealthy(t *testing.T) {

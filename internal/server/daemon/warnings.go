@@ -19,7 +19,7 @@ import (
 // the warnings are also logged at startup and at each reload.
 func Warnings(c config.Config, parts []part.Part) fault.Faults {
 	rules, _ := loadRules(c) // Check has reported the errors
-	all := slices.Concat(emptyFile(c), openListeners(c), doubtfulRules(c, rules), serviceWithoutTopics(c))
+	all := slices.Concat(emptyFile(c), openListeners(c), needlessPermission(c), doubtfulRules(c, rules), serviceWithoutTopics(c))
 	for _, p := range parts {
 		if p.Warnings != nil {
 			all = append(all, p.Warnings(c)...)
@@ -36,19 +36,27 @@ func emptyFile(c config.Config) fault.Faults {
 	return fault.Faults{{Where: c.Source.EmptyFile, What: "the file has no settings", Hint: "restore it, or write `{}` for the defaults"}}
 }
 
-// openListeners returns a warning for each listener that other machines can reach and that has neither an
-// authentication method nor required client certificates. Listing the method "anonymous" silences the warning.
+// openListeners returns a warning for each listener without authentication that other machines can reach, and that
+// checkSafeguards permits for another reason than allow_unauthenticated.
 func openListeners(c config.Config) (all fault.Faults) {
 	for i, at := range c.Source.Listeners {
-		l := c.Listeners[i]
-		requiresCertificate := l.TLS != nil && l.TLS.ClientCerts == "required"
-		if !l.Local() && !c.StoredUsers && len(l.Settings(c).Authentication.Methods) == 0 && !requiresCertificate {
-			all = append(all, at.With("listener "+l.URL+" accepts clients from other machines without authentication",
-				"start with `myelin serve --init`, or `sudo myelin init --service` for the service; "+
-					"or set `methods` in the authentication section, to anonymous if this is intended"))
+		if l := c.Listeners[i]; !l.Local() && l.Unguarded(c) && !c.AllowUnauthenticated {
+			all = append(all, publicListener(at, l))
 		}
 	}
 	return all
+}
+
+// needlessPermission returns a warning if allow_unauthenticated is set, but applies to no listener.
+func needlessPermission(c config.Config) fault.Faults {
+	if !c.AllowUnauthenticated || hasUnguardedListener(c) {
+		return nil
+	}
+	return fault.Faults{{
+		Where: "allow_unauthenticated",
+		What:  "every listener has authentication, which still applies",
+		Hint:  "remove the setting, because it would open the broker if the authentication settings were lost",
+	}}
 }
 
 // serviceWithoutTopics returns a warning if a service admits clients, and no setting gives them a topic.
@@ -137,4 +145,5 @@ func (d *daemon) warnOfQuotaRoles(c config.Config) {
 func (d *daemon) warnOfOpenListeners(c config.Config) {
 	emptyFile(c).Log(d.Log.Warn, "the defaults apply")
 	openListeners(c).Log(d.Log.Warn, "other machines may connect without authentication")
+	needlessPermission(c).Log(d.Log.Warn, "a setting has no effect")
 }

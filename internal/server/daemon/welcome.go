@@ -49,7 +49,9 @@ func welcomeText(c config.Config, addresses []string, own *x509.Certificate, all
 	}
 	if onAll && net.ParseIP(hosts[0]).IsLoopback() {
 		b.WriteString("\nOther machines cannot reach this address.\n")
-		if problem := machine.problem(nil); problem.Text != "" {
+		if len(c.TLS.Names) > 0 {
+			b.WriteString("Set tls.names (MYELIN_TLS_NAMES) to the address that devices connect to, and restart the broker.\n")
+		} else if problem := machine.problem(nil); problem.Text != "" {
 			fmt.Fprintf(&b, "%s\n%s\n", problem.Text, problem.Hint)
 		}
 	}

@@ -47,6 +47,31 @@ compose() {
 	eventually device hass pub -t a -m b
 	find_messages first
 
+	docker compose down
+	without_compose
+}
+
+# The commands of `docker run`, on the volume that Compose has left and on new ones.
+without_compose() {
+	# A new container finds the configuration in the volume.
+	docker run -d --name again -p 1883:1883 -p 8883:8883 -v myelin_data:/data -e MYELIN_TLS_NAMES="$address" "$image"
+	eventually says '^state first$' device hass sub -t stat/lamp/POWER -C 1 -W 120
+	refuses 'Connection Refused' lan mosquitto_pub -h "$address" -t a -m b
+	docker stop again
+	refuses 'serve --config myelin.yaml' docker run --network none -v myelin_data:/data "$image" serve
+
+	# Without any arguments, the login link leads to the published port.
+	docker run -d --name bare -p 1883:1883 -p 8090:8090 "$image"
+	eventually says 'https://127.0.0.1:8090/#code=' docker logs bare
+	docker exec bare /myelin ctl user add lamp --json | jq -er .ca >bare-ca.pem
+	says '<title>' curl -fsS --cacert bare-ca.pem https://127.0.0.1:8090/
+	refuses 'Connection Refused' lan mosquitto_pub -h "$address" -t a -m b
+	docker stop bare
+
+	docker run -d --name open -p 1883:1883 "$image" serve --insecure
+	eventually lan mosquitto_pub -h "$address" -t a -m b -q 1
+	docker stop open
+
 	mkdir data
-	refuses 'user 65532.*chown' docker run --network none -v ./data:/data -e MYELIN_CONFIG=/data/myelin.yaml "$image" serve --init
+	refuses 'user 65532.*chown' docker run --network none -v ./data:/data "$image"
 }

@@ -53,7 +53,7 @@ func WarnOfSkippedLinks(log *slog.Logger, dir string) {
 func besidePatterns() []string {
 	return []string{
 		"tokens", "last-seen.jsonl", "activity.jsonl", "alarms.jsonl", "declarations.jsonl",
-		"monitor/alerts.json", "monitor/devices/*.jsonl",
+		"monitor/alerts.json", "monitor/devices/*.jsonl", "had-authentication", "had-acl",
 	}
 }
 
