@@ -19,6 +19,7 @@ func TestChartInAPIServer(t *testing.T) {
 		"restricted":        chartIsRestricted,
 		"from the release":  chartUpgradesRelease,
 		"keeps settings":    chartKeepsSettings,
+		"keeps listeners":   chartKeepsListeners,
 		"keeps nodes":       chartKeepsNodes,
 		"scaled by kubectl": chartKeepsScaledNodes,
 		"volumes grow":      chartEnlargesVolumes,
@@ -50,9 +51,7 @@ func chartIsRestricted(t *testing.T, r helmRelease) {
 
 // chartUpgradesRelease upgrades a cluster that the released chart has installed.
 func chartUpgradesRelease(t *testing.T, r helmRelease) {
-	old := filepath.Join(t.TempDir(), "myelin.tgz")
-	execute(t, "git", "-C", "../..", "archive", "--prefix", "myelin/", "--output", old, releasedChart+":deploy/helm/myelin")
-	r.deploy(old, "replicas=3,secret=s,init=mqtt.example.org")
+	r.deploy(packReleasedChart(t), "replicas=3,secret=s,init=mqtt.example.org")
 	want := r.config()
 	r.wantRefusal(3, "init=mqtt.example.org")
 	r.deploy(chart, "image=newer", "--reuse-values")
@@ -61,6 +60,32 @@ func chartUpgradesRelease(t *testing.T, r helmRelease) {
 		t.Errorf("after the upgrade the file is %q, want %q", got, want)
 	}
 	must(t, r.create(r.pod(), "--dry-run=server"))
+}
+
+// packReleasedChart returns the name of an archive with the released chart.
+func packReleasedChart(t *testing.T) string {
+	file := filepath.Join(t.TempDir(), "myelin.tgz")
+	execute(t, "git", "-C", "../..", "archive", "--prefix", "myelin/", "--output", file, releasedChart+":deploy/helm/myelin")
+	return file
+}
+
+// chartKeepsListeners upgrades a release that has the earlier default listeners, without TLS, and then moves it to TLS.
+func chartKeepsListeners(t *testing.T, r helmRelease) {
+	r.deploy(packReleasedChart(t), "replicas=1")
+	want := r.config()
+	for _, flag := range []string{"--reuse-values", "--reset-values", "--reuse-values", "--reset-then-reuse-values"} {
+		r.deploy(chart, "replicas=1", flag)
+		if got := r.config(); got != want {
+			t.Fatalf("after an upgrade with %s the file is %q, want %q", flag, got, want)
+		}
+	}
+	if got := r.deploy(chart, "replicas=1"); !strings.Contains(got, "keeps its listeners without TLS") {
+		t.Errorf("the upgrade prints %q, want a note on TLS", got)
+	}
+	r.deploy(chart, "config.listeners={tls://:8883,tcp://:1883}")
+	if got := r.config(); !strings.Contains(got, "authority: true") {
+		t.Errorf("with a TLS listener the file is %q, want the broker's CA", got)
+	}
 }
 
 // chartKeepsSettings upgrades a release to a chart with another first.yaml.

@@ -20,8 +20,9 @@ configFile: ""
 
 # The content of myelin.yaml, as values. In all forms the chart sets data, http.listen and the section cluster.
 config:
-  # Each becomes a port of the Service.
-  listeners: ["tcp://:1883", "ws://:8083/mqtt"]
+  # Each becomes a port of the Service. None: tls://:8883 and wss://:8884/mqtt, unless the release was installed with
+  # tcp://:1883 and ws://:8083/mqtt, which it then keeps. Without tls.cert or acme, TLS uses the broker's own CA.
+  listeners: []
   # Clients need a user, which `myelin ctl user add` creates.
   identity: {enabled: true}
   # The probes need health. With metrics, Prometheus needs no token.

@@ -25,6 +25,34 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- dig "spec" "volumeClaimTemplates" (list dict) $installed | first | dig "spec" "resources" "requests" "storage" .Values.storage.size }}
 {{- end }}
 
+{{/* The listeners if config has none, as JSON. An upgrade must not close the ports that clients use. */}}
+{{- define "myelin.defaultListeners" -}}
+{{- $plain := list "tcp://:1883" "ws://:8083/mqtt" | toJson }}
+{{- $installed := lookup "v1" "ConfigMap" .Release.Namespace (include "myelin.name" .) | dig "data" "myelin.yaml" "" | fromYaml }}
+{{- eq (toJson $installed.listeners) $plain | ternary $plain (list "tls://:8883" "wss://:8884/mqtt" | toJson) }}
+{{- end }}
+
+{{/* The value config with its defaults, as YAML. A TLS listener without a certificate gets one from the broker's CA. */}}
+{{- define "myelin.configWithDefaults" -}}
+{{- $config := deepCopy .Values.config }}
+{{- $_ := set $config "listeners" ($config.listeners | default (include "myelin.defaultListeners" . | fromJsonArray)) }}
+{{- $lacksCertificate := false }}
+{{- range $config.listeners }}
+{{- $listener := kindIs "map" . | ternary . (dict "url" .) }}
+{{- if and (regexMatch "^(tls|wss):" (toString $listener.url)) (not (dig "tls" "cert" "" $listener)) }}
+{{- $lacksCertificate = true }}
+{{- end }}
+{{- end }}
+{{- $tls := $config.tls | default dict }}
+{{- if and $lacksCertificate (not (or $tls.cert $config.acme (hasKey $tls "authority"))) }}
+{{- $service := include "myelin.name" . }}
+{{- $host := printf "%s.%s" $service .Release.Namespace }}
+{{- $names := list (print $host ".svc") (print $host ".svc.cluster.local") $host $service }}
+{{- $config = mergeOverwrite (dict "tls" (dict "authority" true "names" $names) "http" (dict "authority" true)) $config }}
+{{- end }}
+{{- toYaml $config }}
+{{- end }}
+
 {{/* The text of myelin.yaml. */}}
 {{- define "myelin.config" -}}
 {{- if .Values.configFile }}
@@ -32,7 +60,7 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- else if .Values.init }}
 {{- include "myelin.first" . | replace "\"broker.example\"" (quote .Values.init) }}
 {{- else }}
-{{- toYaml .Values.config }}
+{{- include "myelin.configWithDefaults" . }}
 {{- end }}
 {{- end }}
 

@@ -63,7 +63,7 @@ spec:
             - {name: MYELIN_CONFIG, value: /etc/myelin/myelin.yaml}
             # The root of a volume belongs to root, and the data directory must be private.
             - {name: MYELIN_DATA, value: /data/myelin}
-            # The image's value would override config.listeners.
+            # An earlier image has a value that would override config.listeners.
             - {name: MYELIN_LISTEN, value: ""}
             - {name: MYELIN_HTTP_LISTEN, value: ":8090"}
             {{- with .Values.shutdownGrace }}
