@@ -1,10 +1,12 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -60,7 +62,7 @@ func importFile(c *cobra.Command, parts []part.Part, file string, o mosquitto.Op
 		return err
 	}
 	if sections := optionalSections(parts); r.YAML != nil && sections != "" {
-		r.YAML = append(r.YAML, optionalHeading+sections...)
+		r.YAML = append(withOptionalPresence(r.YAML), sections...)
 		if _, err := io.WriteString(c.ErrOrStderr(), optionalNote); err != nil {
 			return err
 		}
@@ -92,7 +94,17 @@ const (
 	optionalHeading = "\n# Uncomment `history` to see the values and alarms that devices do not retain, and `monitor` to get alerts.\n" +
 		"# The history does not work with `durability: memory`.\n" +
 		"# If each listener needs a login, rules on values need one more step: see docs/start/from-mosquitto.md.\n"
+	optionalPresence = "#   clients: true # for the connections in the history: publish each client's status on $SYS/clients/ID\n"
 )
+
+var sysSection = regexp.MustCompile(`(?m)^sys:\n(  .*\n)+`)
+
+// withOptionalPresence appends optionalHeading, and the commented setting without which the history has no connections.
+// A section cannot appear twice, so an existing one moves to the end.
+func withOptionalPresence(text []byte) []byte {
+	section := cmp.Or(string(sysSection.Find(text)), "# sys:\n")
+	return append(sysSection.ReplaceAll(text, nil), optionalHeading+"\n"+section+optionalPresence...)
+}
 
 // optionalSections returns the sections history and monitor that `myelin init` writes, commented out.
 func optionalSections(parts []part.Part) string {

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
@@ -285,7 +286,10 @@ func (c *conversion) noteBridge(b *connection) {
 	if b.own.is("bridge_require_ocsp") {
 		c.note(b.own["bridge_require_ocsp"], "the bridge does not check whether the remote broker's certificate is revoked")
 	}
+	if at, ok := b.own["local_clientid"]; ok {
+		c.note(at, "to keep the bridge's queue, run `myelin store import` with --bridge %s", phrase.ShellWord(b.name+"="+at.text()))
+	}
 	c.noteEach(b.own, "a bridge has no such setting", "bridge_bind_address", "bridge_tls_version", "bridge_ciphers",
 		"bridge_ciphers_tls1.3", "bridge_max_topic_alias", "bridge_receive_maximum", "bridge_session_expiry_interval",
-		"bridge_tcp_keepalive", "bridge_tcp_user_timeout", "bridge_attempt_unsubscribe", "bridge_reload_type", "local_clientid")
+		"bridge_tcp_keepalive", "bridge_tcp_user_timeout", "bridge_attempt_unsubscribe", "bridge_reload_type")
 }

@@ -36,7 +36,10 @@ func (l *Link) clientID(notes []string) string {
 	return l.Status().Name
 }
 
-func (l *Link) defaultClientID() string { return l.Host + "." + l.Name }
+// DefaultClientID returns the client identifier of a new bridge whose settings have none.
+func DefaultClientID(host, name string) string { return host + "." + name }
+
+func (l *Link) defaultClientID() string { return DefaultClientID(l.Host, l.Name) }
 
 // withSuffix returns a substitute for a client identifier.
 func withSuffix(id string) string { return id + "-" + strings.ToLower(rand.Text()[:6]) }

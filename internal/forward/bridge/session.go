@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/forward"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/topic"
 )
@@ -22,6 +23,10 @@ const (
 
 	signatureNote = "signatures/" // and those of a leaf's last starts, oldest first, with spaces between them
 )
+
+// NotesOfImport returns the store.Connection.Notes for a session that continues the one of another broker's bridge,
+// with its packet identifiers.
+func NotesOfImport(clientID string) string { return forward.RecordOf(joinedNote + clientID) }
 
 // noted returns the first note that begins with prefix, with the prefix removed, or "" if there is none.
 func noted(notes []string, prefix string) string {

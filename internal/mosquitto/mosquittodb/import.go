@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -20,11 +21,14 @@ type Options struct {
 	TrustClientIDs bool
 	// SkipDamaged imports the readable parts of a damaged file. Otherwise nothing is imported.
 	SkipDamaged bool
+	// Bridges take over the queues of Mosquitto's bridges.
+	Bridges []Bridge
 }
 
 // Report contains the numbers of imported items.
 type Report struct {
-	Retained, Sessions, Subscriptions, Queued int // a message in several queues counts several times
+	Retained, Sessions, Subscriptions, Queued int           // a message in several queues counts several times
+	Bridges                                   []BridgeQueue // they also count as sessions
 	Left                                      []Left
 	Damage                                    DamageError // unreadable parts
 }
@@ -97,6 +101,9 @@ func (i *importer) lines(was contents, yield func(line any) error) error {
 			return err
 		}
 	}
+	if err := i.findBridges(); err != nil {
+		return err
+	}
 	sessions := slices.DeleteFunc(slices.Clone(i.sessions), func(s *session) bool { return i.omits(was, s) })
 	if err := i.release(sessions); err != nil {
 		return err
@@ -129,6 +136,13 @@ func (i *importer) lines(was contents, yield func(line any) error) error {
 func (i *importer) omits(was contents, s *session) bool {
 	why := ""
 	switch {
+	case s.bridge != nil && was.HasSession(s.targetID()):
+		why = "the store has queues for these bridges; import into an empty directory"
+	case s.bridge != nil:
+		return false
+	case s.isOfUnknownBridge:
+		why = "they belong to bridges that the configuration lacks; use --config, or --bridge NAME=" +
+			phrase.ShellWord(phrase.Printable(s.id))
 	case was.HasSession(s.id):
 		why = "the store has sessions with these client IDs"
 	case s.expiry == 0 && i.f.version > 5:
@@ -148,7 +162,7 @@ func (i *importer) drops(s *session, d *delivery) bool {
 	m := i.find(d.message)
 	why := ""
 	switch {
-	case s.unsure && !i.TrustClientIDs:
+	case s.unsure && !i.TrustClientIDs && s.bridge == nil:
 		why = "the file does not say whose they are; an import into an empty directory with --trust-client-ids has them"
 	case m == nil:
 		why = "the file does not have them"
@@ -164,24 +178,7 @@ func (i *importer) drops(s *session, d *delivery) bool {
 }
 
 func (i *importer) session(s *session) (*disk.SessionLine, error) {
-	l := &disk.SessionLine{ClientID: s.id, Queued: len(s.out)}
-	l.Expiry = cmp.Or(s.expiry, math.MaxUint32)     // in version 5, 0 also means never
-	if !s.stale && !s.unsure && !i.TrustClientIDs { // else it goes to the first user that connects
-		l.User = s.user
-	}
-	if !s.unsure && !i.TrustClientIDs { // so that messages which the client may not read take no room in its queue
-		l.Connection = &disk.ConnectionLine{Username: l.User, Listener: fmt.Sprint(store.ImportedListener, s.port)}
-	}
-	if s.ends > 0 {
-		l.Detached = when(max(0, min(i.now, s.ends-int64(s.expiry))))
-	}
-	for _, at := range s.subs {
-		x, err := i.f.record(at, random).subscription()
-		if err != nil {
-			return nil, err
-		}
-		l.Subscriptions = append(l.Subscriptions, x.SubLine)
-	}
+	l := &disk.SessionLine{ClientID: s.targetID(), Queued: len(s.out)}
 	for _, d := range s.held {
 		l.Inbound = append(l.Inbound, d.id)
 	}
@@ -191,8 +188,37 @@ func (i *importer) session(s *session) (*disk.SessionLine, error) {
 		}
 	}
 	i.report.Sessions++
+	if s.bridge != nil {
+		i.describeBridge(s, l)
+		return l, nil
+	}
+	return l, i.describeClient(s, l)
+}
+
+// describeClient completes the line of a client's session.
+func (i *importer) describeClient(s *session, l *disk.SessionLine) error {
+	l.Expiry = cmp.Or(s.expiry, math.MaxUint32)     // in version 5, 0 also means never
+	if !s.stale && !s.unsure && !i.TrustClientIDs { // else it goes to the first user that connects
+		l.User = s.user
+	}
+	if !s.unsure && !i.TrustClientIDs { // so that messages which the client may not read take no room in its queue
+		l.Connection = &disk.ConnectionLine{Username: l.User, Listener: fmt.Sprint(store.ImportedListener, s.port)}
+	}
+	// A session that is not detached starts to expire when the broker starts, and all its messages count as possibly sent.
+	if s.ends > 0 {
+		l.Detached = when(max(0, min(i.now, s.ends-int64(s.expiry))))
+	} else if l.Expiry == math.MaxUint32 {
+		l.Detached = when(i.now)
+	}
+	for _, at := range s.subs {
+		x, err := i.f.record(at, random).subscription()
+		if err != nil {
+			return err
+		}
+		l.Subscriptions = append(l.Subscriptions, x.SubLine)
+	}
 	i.report.Subscriptions += len(l.Subscriptions)
-	return l, nil
+	return nil
 }
 
 func when(sec int64) string { return time.Unix(sec, 0).UTC().Format(time.RFC3339) }
@@ -222,7 +248,10 @@ func (i *importer) queues(sessions []*session, order []queued, yield func(any) e
 			}
 			last = d.number
 		}
-		l := &disk.QueuedLine{ClientID: s.id, Message: d.number, DeliveryQoS: d.qos, DeliveryRetain: d.retain, MessageLine: text}
+		l := &disk.QueuedLine{
+			ClientID: s.targetID(), Message: d.number, Dup: d.awaitsPuback(), DeliveryQoS: d.qos, DeliveryRetain: d.retain,
+			MessageLine: text,
+		}
 		if d.sub != 0 {
 			l.SubscriptionIDs = []uint32{d.sub}
 		}

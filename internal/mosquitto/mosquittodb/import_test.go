@@ -44,7 +44,7 @@ func listed(t *testing.T, dir string) string {
 		switch l := line.(type) {
 		case *disk.SessionLine:
 			fmt.Fprintf(&b, "session %s of %q, %d", l.ClientID, l.User, l.Expiry)
-			if l.Detached != "" {
+			if l.Detached != "" && l.Expiry != never {
 				fmt.Fprintf(&b, " after %s", l.Detached)
 			}
 			for _, s := range l.Subscriptions {

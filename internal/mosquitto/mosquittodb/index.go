@@ -41,6 +41,9 @@ type session struct {
 	subs   []int64    // offsets of its subscriptions
 	held   []delivery // from the client, see delivery.held
 	out    []delivery // in their order
+
+	bridge            *Bridge // that takes over the session, or nil
+	isOfUnknownBridge bool
 }
 
 // scan reads the whole file once, checks each record, and returns an index that also lists any damage. The parameter

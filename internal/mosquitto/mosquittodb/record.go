@@ -166,6 +166,8 @@ func (r *record) properties() *packet.Publish {
 
 // States of a delivery.
 const (
+	resendQoS1  = 2 // it is sent again after a reconnect
+	waitPuback  = 3
 	publishing  = 4 // QoS 2: the client has the message, or will receive it with the same identifier
 	waitPubrec  = 5
 	resendRel   = 6 // its PUBREC has arrived
@@ -190,6 +192,11 @@ type delivery struct {
 func (d *delivery) sent() bool {
 	inFlight := d.state == publishing || d.state == waitPubrec || d.recorded()
 	return d.qos == packet.ExactlyOnce && d.id != 0 && inFlight
+}
+
+// awaitsPuback reports whether d is a QoS 1 delivery that the client may have received.
+func (d *delivery) awaitsPuback() bool {
+	return d.qos == packet.AtLeastOnce && (d.state == resendQoS1 || d.state == waitPuback)
 }
 
 // recorded reports whether the client's PUBREC has arrived.

@@ -1,6 +1,7 @@
 package forwards
 
 import (
+	"cmp"
 	"crypto/rand"
 	"crypto/sha256"
 	"crypto/tls"
@@ -20,6 +21,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/forward"
 	"github.com/myelin-mqtt/myelin/internal/forward/bridge"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
+	"github.com/myelin-mqtt/myelin/internal/server/part"
 )
 
 // bridgeSpecs returns a forward for each entry of the configuration section `bridges`.
@@ -40,6 +42,14 @@ func bridgeSpecs(s *Service, c config.Config) (all []forward.Spec, _ error) {
 		all = append(all, spec)
 	}
 	return all, faults.Err()
+}
+
+func bridgesForImport(c config.Config) (all []part.Bridge) {
+	for _, b := range config.Of[[]Bridge](c) {
+		id := cmp.Or(b.ClientID, bridge.DefaultClientID(hostName(), b.Name))
+		all = append(all, part.Bridge{Name: b.Name, ClientID: id, Notes: bridge.NotesOfImport(id)})
+	}
+	return all
 }
 
 // comparableBridge returns the settings that are compared to detect a change to b. It omits the password and the

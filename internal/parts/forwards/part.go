@@ -26,6 +26,7 @@ func Part() part.Part {
 			},
 		},
 		Check: check, Warnings: warnings, New: newService, Operations: new(API).Extend, Metrics: declareMetrics,
+		Bridges: bridgesForImport,
 	}
 }
 

@@ -30,7 +30,7 @@ type Withdrawn struct {
 	Bytes     int64            `json:"bytes" unit:"bytes" doc:"Size of the topics and payloads."`
 	DryRun    bool             `json:"dry_run" doc:"Nothing was changed."`
 	Through   int64            `json:"through,omitempty" doc:"The highest position among the messages."`
-	Uncertain int              `json:"uncertain,omitempty" doc:"How many of the messages the client may have received just before the broker crashed."`
+	Uncertain int              `json:"uncertain,omitempty" doc:"How many of the messages the client may have received already, without acknowledging them."`
 	Messages  []WaitingMessage `json:"messages" doc:"The first 100 messages."`
 
 	Underway         int              `json:"underway" doc:"Selected messages that were already on their way. They stay until the client acknowledges them."`
@@ -120,7 +120,7 @@ func (w Withdrawn) Text() string {
 		fmt.Fprintf(&text, "To keep messages that arrive from now on, add --through %d.\n", w.Through)
 	}
 	if w.Uncertain > 0 {
-		fmt.Fprintf(&text, "The client may have received %d of them just before the broker crashed.\n", w.Uncertain)
+		fmt.Fprintf(&text, "The client may have received %d of them already, without acknowledging them.\n", w.Uncertain)
 	}
 	if w.Underway > 0 {
 		fmt.Fprintf(&text, "\n%s already on the way, and cannot be withdrawn:\n", phrase.Plural(w.Underway, "message is", "messages are"))

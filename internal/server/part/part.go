@@ -56,10 +56,19 @@ type Part struct {
 	// BackUp backs up a data directory that the store refuses with disk.ErrInCluster. It writes a summary to out, and
 	// warnings to notes.
 	BackUp func(ctx context.Context, data, to string, out, notes io.Writer) error
+	// Bridges returns the part's bridges, so that an import can give them the queues of another broker's bridges.
+	Bridges func(config.Config) []Bridge
 	// Tokens returns the API tokens that the part has stored.
 	Tokens func(ctx context.Context, data string) ([]api.ListedToken, error)
 	// RemoveToken removes a stored API token by name.
 	RemoveToken func(ctx context.Context, data, name string) error
+}
+
+// Bridge describes a bridge for an import.
+type Bridge struct {
+	Name     string
+	ClientID string // at the remote broker
+	Notes    string // for a session that continues the one at the remote broker; see store.Connection
 }
 
 // Program is what the commands of a part know about the program.

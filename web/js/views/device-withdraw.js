@@ -53,7 +53,7 @@ async function withdraw(page, selections) {
   const uncertain = total(answers, 'uncertain')
   const sentences = [
     withdrawn ? `Withdrew ${plural(withdrawn, 'message', 'messages')}.` : 'Nothing was withdrawn.',
-    uncertain > 0 && `The device may have received ${count(uncertain)} just before the broker crashed.`,
+    uncertain > 0 && `The device may have received ${count(uncertain)} already.`,
     underway(answers),
   ]
   page.say(sentences.filter(Boolean).join(' '))
