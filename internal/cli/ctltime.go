@@ -5,6 +5,8 @@ import (
 	"reflect"
 	"strings"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/setting"
 )
 
 // zoneOf returns the time zone for output to out: the local one on a terminal, and otherwise UTC.
@@ -35,14 +37,15 @@ func setZone(v reflect.Value, zone *time.Location) {
 	}
 }
 
-// absoluteTime completes a time of day with the zone of now, and with its date if text has none. The broker cannot do
-// that, because it may be in another zone. Any other text, such as a date, is returned unchanged.
+// absoluteTime completes a date or a time of day with the zone of now, and with its date if text has none. The broker
+// cannot do that, because it may be in another zone. Any other text is returned unchanged.
 func absoluteTime(text string, now time.Time) string {
+	if strings.TrimSpace(text) == "" {
+		return text
+	}
 	for _, dated := range []string{strings.Replace(text, "T", " ", 1), now.Format(time.DateOnly) + " " + text} {
-		for _, layout := range []string{time.DateTime, "2006-01-02 15:04"} {
-			if t, err := time.ParseInLocation(layout, dated, now.Location()); err == nil {
-				return t.UTC().Format(time.RFC3339Nano)
-			}
+		if t, ok := setting.ParseLocalTime(dated, now.Location()); ok {
+			return t.UTC().Format(time.RFC3339Nano)
 		}
 	}
 	return text

@@ -41,7 +41,7 @@ func TestAnExportSaysWhatItLacks(t *testing.T) {
 func TestOperationsOfHistory(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, withHistory)
-	in := map[string]any{"filter": "b", "from": "2026-12-23", "to": "2026-12-24", "prefix": "again"}
+	in := map[string]any{"filter": "b", "from": "2026-12-23T00:00:00Z", "to": "2026-12-24T00:00:00Z", "prefix": "again"}
 	if all := must[history.RecordedList](w, "messages", in).Items; len(all) != 3 || all[1].Base64 == "" || len(all[1].Properties) != 6 {
 		t.Errorf("got messages %.500v, want 3, the second in base64 with 6 properties", all)
 	}
@@ -60,7 +60,7 @@ func TestOperationsOfHistory(t *testing.T) {
 func TestPagesOfHistory(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, withHistory)
-	in := params{"filter": "#", "from": "2026-12-23", "to": "2026-12-24", "limit": 1}
+	in := params{"filter": "#", "from": "2026-12-23T00:00:00Z", "to": "2026-12-24T00:00:00Z", "limit": 1}
 	var got []string
 	for len(got) == 0 || in["cursor"] != "" {
 		page := must[history.RecordedList](w, "messages", in)
@@ -90,7 +90,10 @@ func TestPagesOfHistory(t *testing.T) {
 func TestNewestMessagesWithTheirTotal(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, withHistory)
-	in := params{"filter": "b", "from": "2026-12-23", "to": "2026-12-24", "newest_first": true, "total": true, "limit": 2, "payload": 3}
+	in := params{
+		"filter": "b", "from": "2026-12-23T00:00:00Z", "to": "2026-12-24T00:00:00Z",
+		"newest_first": true, "total": true, "limit": 2, "payload": 3,
+	}
 	page := must[history.RecordedList](w, "messages", in)
 	if *page.Total != 3 || len(page.Items) != 2 || *page.Items[0].Payload != "22" || page.Items[1].Size != 128<<10 {
 		t.Fatalf("got %+v, want the last 2 of 3 messages", page)
@@ -105,7 +108,8 @@ func TestNewestMessagesWithTheirTotal(t *testing.T) {
 func TestAReplayIsBoundedByItsDryRun(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, withHistory)
-	plan := must[history.Replayed](w, "replay-messages", params{"filter": "b", "from": "2026-12-23", "prefix": "again", "dry_run": true})
+	plan := must[history.Replayed](w, "replay-messages",
+		params{"filter": "b", "from": "2026-12-23T00:00:00Z", "prefix": "again", "dry_run": true})
 	in := params{"filter": "b", "prefix": "again", "from": plan.From.Format(time.RFC3339Nano), "to": plan.To.Format(time.RFC3339Nano)}
 	for count, want := range map[int]int{plan.Count: 3, 2: 2, 9: 3} {
 		in["count"] = count

@@ -128,11 +128,18 @@ func plain(k setting.Key, n *yaml.Node) *yaml.Node {
 
 // decode lets the YAML library fill a field that cannot be set from text, such as a map.
 func decode(name string, k setting.Key, n *yaml.Node, field any) fault.Faults {
+	moment, isTime := field.(*time.Time)
+	if isTime {
+		if t, ok := setting.ParseLocalTime(cmp.Or(n.Alias, n).Value, time.Local); ok { // the library would assume UTC
+			*moment = t
+			return nil
+		}
+	}
 	err := n.Decode(field)
 	if err == nil || unquoted(n).Decode(field) == nil { // a number in quotes, for example
 		return nil
 	}
-	if moment, isTime := field.(*time.Time); isTime {
+	if isTime {
 		if t, ok := setting.ParseTime(cmp.Or(n.Alias, n).Value); ok {
 			*moment = t
 			return nil

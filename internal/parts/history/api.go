@@ -85,7 +85,7 @@ func recordedUpTo(r *recorder.Record, limit int) Recorded {
 type selection struct {
 	Filter string        `query:"filter" use:"argreq" doc:"Topic name or topic filter."`
 	Since  time.Duration `query:"since" def:"24h" doc:"Start of the period, counted back from its end."`
-	From   string        `query:"from" doc:"Start of the period, instead of since: a time such as 2026-12-20T08:00:00Z, or a date (midnight UTC)."`
+	From   string        `query:"from" doc:"Start of the period, instead of since: a time such as 2026-12-20T08:00:00Z, or a date (local midnight)."`
 	To     string        `query:"to" doc:"End of the period, in the same format as from. Empty: now, plus any messages dated later."`
 }
 

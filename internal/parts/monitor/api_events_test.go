@@ -22,7 +22,7 @@ func (w *world) askEvents() {
 		return strings.Join(all, ", ")
 	}
 	const silence, alert, bad, good = "silence ended bad, silence began bad", "alert firing bad", "probe failing bad", "probe ok good"
-	tomorrow := time.Now().Add(24 * time.Hour).UTC().Format(time.DateOnly)
+	tomorrow := time.Now().AddDate(0, 0, 1).Format(time.DateOnly)
 	for _, x := range []struct {
 		told map[string]any
 		want string

@@ -12,7 +12,7 @@ import (
 type Period struct {
 	Back  time.Duration `query:"back" def:"24h" doc:"Start of the period, counted back from now."`
 	Until time.Duration `query:"until" def:"0s" doc:"End of the period, counted back from now."`
-	From  string        `query:"from" doc:"Start of the period, instead of back: a time such as 2026-12-20T08:00:00Z, or a date (midnight UTC)."`
+	From  string        `query:"from" doc:"Start of the period, instead of back: a time such as 2026-12-20T08:00:00Z, or a date (local midnight)."`
 	To    string        `query:"to" doc:"End of the period, instead of until, in the same format as from. Without from, back counts from this time."`
 }
 
@@ -38,15 +38,15 @@ func (p Period) Times(now time.Time) (from, to time.Time, err error) {
 	return from, to, nil
 }
 
-// ReadTime parses text as a time with a zone or as a date. If text is empty, it returns the last argument as the
-// default. Error messages use name to identify the request parameter.
+// ReadTime parses text as a time with a zone or as a date in the local zone. If text is empty, it returns the last
+// argument as the default. Error messages use name to identify the request parameter.
 func ReadTime(name, text string, otherwise time.Time) (time.Time, error) {
 	if text == "" {
 		return otherwise, nil
 	}
 	plain := strings.TrimSpace(text)
-	if t, err := time.Parse(time.DateOnly, plain); err == nil {
-		return t, nil
+	if t, err := time.ParseInLocation(time.DateOnly, plain, time.Local); err == nil {
+		return t.UTC(), nil
 	}
 	if t, ok := setting.ParseTime(plain); ok {
 		return t.UTC(), nil

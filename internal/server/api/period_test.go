@@ -16,6 +16,7 @@ func TestPeriod(t *testing.T) {
 		}
 		return x
 	}
+	midnight := func(day int) time.Time { return time.Date(2026, 12, day, 0, 0, 0, 0, time.Local).UTC() }
 	for name, x := range map[string]struct {
 		Period
 		from, to time.Time // zero: refused
@@ -32,11 +33,11 @@ func TestPeriod(t *testing.T) {
 			at("2026-12-01T08:00:00Z"), at("2026-12-02T07:00:00Z"),
 		},
 		"dates": {
-			Period{Back: day, From: "2026-12-01", To: " 2026-12-08 "}, at("2026-12-01T00:00:00Z"), at("2026-12-08T00:00:00Z"),
+			Period{Back: day, From: "2026-12-01", To: " 2026-12-08 "}, midnight(1), midnight(8),
 		},
-		"to alone": {Period{Back: day, To: "2026-12-08"}, at("2026-12-07T00:00:00Z"), at("2026-12-08T00:00:00Z")},
+		"to alone": {Period{Back: day, To: "2026-12-08"}, midnight(7), midnight(8)},
 		"from and until": {
-			Period{Back: day, From: "2026-12-01", Until: 48 * time.Hour}, at("2026-12-01T00:00:00Z"), now.Add(-2 * day),
+			Period{Back: day, From: "2026-12-01", Until: 48 * time.Hour}, midnight(1), now.Add(-2 * day),
 		},
 		"until before back": {Period: Period{Back: time.Hour, Until: day}},
 		"to before from":    {Period: Period{Back: day, From: "2026-12-08", To: "2026-12-01"}},

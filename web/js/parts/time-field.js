@@ -4,8 +4,11 @@ import { field } from './controls.js'
 
 /** @import { Page } from '../view.js' */
 
-/** @param {string | null} text */
-export const dateOf = (text) => (Number.isFinite(Date.parse(text ?? '')) ? new Date(text ?? '') : undefined)
+/** Parses a time. A date alone means local midnight, where JavaScript assumes UTC. @param {string | null} text */
+export function dateOf(text) {
+  const date = new Date((text ?? '').replace(/^\d{4}-\d\d-\d\d$/, '$&T00:00'))
+  return Number.isFinite(date.getTime()) ? date : undefined
+}
 
 /** A field for a local time. An empty one sets no limit. @param {string} label @param {string} key @param {Page} page */
 export function timeField(label, key, page) {
