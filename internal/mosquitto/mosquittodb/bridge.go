@@ -39,7 +39,7 @@ func (i *importer) findBridges() error {
 			s = usual
 		}
 		if s != nil && s.bridge != nil {
-			return fmt.Errorf("the bridges %s and %s both match the session %q: use --bridge to choose another", s.bridge.Name, b.Name, s.id)
+			return fmt.Errorf("the bridges %s and %s both match the session %q: choose with --bridge", s.bridge.Name, b.Name, s.id)
 		}
 		if s != nil {
 			s.bridge = &i.Bridges[k]
@@ -57,8 +57,8 @@ func (i *importer) findBridges() error {
 	return nil
 }
 
-// subscribesAsBridge reports whether a session has subscriptions, and all have the options that Mosquitto gives to those
-// of a bridge.
+// subscribesAsBridge reports whether a session has subscriptions, and all have the options that Mosquitto gives to
+// those of a bridge.
 func (i *importer) subscribesAsBridge(s *session) (bool, error) {
 	for _, at := range s.subs {
 		sub, err := i.f.record(at, random).subscription()

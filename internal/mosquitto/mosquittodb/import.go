@@ -204,7 +204,7 @@ func (i *importer) describeClient(s *session, l *disk.SessionLine) error {
 	if !s.unsure && !i.TrustClientIDs { // so that messages which the client may not read take no room in its queue
 		l.Connection = &disk.ConnectionLine{Username: l.User, Listener: fmt.Sprint(store.ImportedListener, s.port)}
 	}
-	// A session that is not detached starts to expire when the broker starts, and all its messages count as possibly sent.
+	// A session that is not detached expires from the broker's start, and all its messages count as possibly sent.
 	if s.ends > 0 {
 		l.Detached = when(max(0, min(i.now, s.ends-int64(s.expiry))))
 	} else if l.Expiry == math.MaxUint32 {

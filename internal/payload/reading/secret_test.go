@@ -42,9 +42,9 @@ var maskCases = []struct{ topic, payload, want string }{
 	{"ap/wifi_psk", "plum", "***"},
 	{"modem", `{"qpsk":12345,"task":"scan","use_psk":true}`, ""},
 
-	{"camera", `{"a":"rtsp://me:p@s#s@cam:554/1","b":"ftp:\/\/me:a\u0026b@nas"}`, `{"a":"rtsp://me:***@cam:554/1","b":"ftp:\/\/me:***@nas"}`},
+	{"camera", `["rtsp://me:p@s#s@cam:554/1","ftp:\/\/me:a\u0026b@nas"]`, `["rtsp://me:***@cam:554/1","ftp:\/\/me:***@nas"]`},
 	{"camera", `{"url":"http://cam/snap?user=me&pwd=plum&n=1"}`, `{"url":"http://cam/snap?user=me&pwd=***&n=1"}`},
-	{"log", "cannot reach redis://:plum@db or smtp://me@example.com:fig@mail", "cannot reach redis://:***@db or smtp://me@example.com:***@mail"},
+	{"log", "no redis://:plum@db or smtp://me@example.com:fig@mail", "no redis://:***@db or smtp://me@example.com:***@mail"},
 	{"links", `["http://host:80/a@b","http://host:80?to=a@b","ssh://git@host:22","http://[::1]:80/?low_pass=3","a:b@c"]`, ""},
 	{"binary", "\x12\x13rtsp://me:plum@cam", ""},
 
