@@ -7,6 +7,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"io"
 	"log/slog"
 	"net"
@@ -114,17 +115,20 @@ type Client struct {
 	decrypted  map[[sha256.Size]byte]*Received // QoS 1 messages that a handler has not acknowledged, by encrypted payload
 
 	// Subscriptions and pending SUBSCRIBE and UNSUBSCRIBE packets.
-	filters  map[string]*subscribed
-	tree     topic.Tree[[]*subscribed]
-	groups   map[uint32]*group
-	routes   routes
-	lastSub  uint32
-	homes    []serverHome     // see locateSession
-	calls    []*call          // in the order of the calls, sent or not
-	sent     map[uint16]*call // by packet identifier
-	renewal  *time.Timer      // schedules the next retry of refused subscriptions, or is nil
-	requests requests
-	reauth   chan packet.Auth // receives AUTH packets for Reauthenticate; nil when none is running, closed with the connection
+	filters   map[string]*subscribed
+	tree      topic.Tree[[]*subscribed]
+	groups    map[uint32]*group
+	routes    routes
+	unmatched group // holds Options.OnMessage
+	last      lastMessage
+	sealed    sealedMessages
+	lastSub   uint32
+	homes     []serverHome     // see locateSession
+	calls     []*call          // in the order of the calls, sent or not
+	sent      map[uint16]*call // by packet identifier
+	renewal   *time.Timer      // schedules the next retry of refused subscriptions, or is nil
+	requests  requests
+	reauth    chan packet.Auth // receives AUTH packets for Reauthenticate; nil when none is running, closed with the connection
 }
 
 // hiddenLine lets the program's time limits follow an upload.
@@ -145,6 +149,8 @@ func New(o Options) (*Client, error) {
 		o: o, servers: servers, log: o.Log, alarm: alarm, start: time.Now(), clock: clock.New(), version: cmp.Or(o.Version, packet.V5),
 		wake: make(chan struct{}, 1), done: make(chan struct{}), seq: 1, firstPending: 1,
 	}
+	c.unmatched.h = o.OnMessage
+	c.last.seed = maphash.MakeSeed()
 	c.backlog.jam = make(chan struct{})
 	c.snd.MaxBytes = windowBytes
 	if o.Store != nil {
@@ -304,7 +310,7 @@ type Stats struct {
 	BytesIn, BytesOut     uint64
 	Acknowledged          uint64 // QoS 1 and 2 messages whose handshake is complete
 	Resent                uint64 // PUBLISH packets with DUP
-	Duplicates            uint64 // repeated QoS 2 messages that were suppressed
+	Duplicates            uint64 // repeated QoS 2 messages, and copies whose handlers get another copy, that were suppressed
 	Unwanted              uint64 // messages without a handler that were discarded; see Options.OnMessage
 	Undecryptable         uint64 // messages that Options.Encryption refused
 	// Dropped counts messages that failed with ErrDropped, ErrExpired, ErrTooLong, ErrUndeliverable or

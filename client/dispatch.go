@@ -19,7 +19,12 @@ type arrival struct {
 
 // dispatch passes a message on to its handlers; mu is held. Only the reader calls it.
 func (c *Client) dispatch(conn *connection, a arrival) {
+	a.to = c.routeCopy(a.m, a.to)
 	switch {
+	case a.to == nil:
+		c.stats.Duplicates++
+		c.acknowledge(a.m)
+		return
 	case a.to.respond != nil && len(a.to.handlers) == 0:
 		conn.responses = append(conn.responses, a)
 		return
@@ -80,7 +85,7 @@ func (c *Client) handleResponses(conn *connection) {
 }
 
 func (a *arrival) call() {
-	if a.m.c.o.Encryption != nil && !a.m.decrypt() {
+	if a.m.c.o.Encryption != nil && !a.decrypt() {
 		return
 	}
 	for _, h := range a.to.handlers {

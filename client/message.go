@@ -25,7 +25,7 @@ type Received struct {
 	Dup bool
 	// PacketID is the packet identifier, or 0 at QoS 0.
 	PacketID uint16
-	// SubscriptionIDs are the identifiers of the subscriptions that matched. MQTT 5.0 only.
+	// SubscriptionIDs are the identifiers of the subscriptions for which the server has sent this copy. MQTT 5.0 only.
 	SubscriptionIDs []uint32
 	// At is the time of arrival, with a monotonic clock reading.
 	At time.Time

@@ -139,8 +139,6 @@ type Options struct {
 	OnMessage Handler
 
 	// Encryption, if set, encrypts the payloads of published messages and of the will, and decrypts received ones.
-	// The implementation in package encryption delivers only the first copy of a message, so subscriptions should not
-	// overlap.
 	Encryption Encryption
 	// OnUndecryptable receives messages that Encryption cannot decrypt, with the reason. No other handler gets them.
 	// They are acknowledged and counted in Stats.Undecryptable.

@@ -13,8 +13,14 @@ type route struct {
 	handlers []Handler  // none if the messages are unwanted
 	respond  Handler    // passes the messages to Request before the handlers get them; may be nil
 	one      [1]Handler // storage for handlers
+	oneGroup [1]*group  // storage for groups
 	// responses is set if only Request subscribes to the messages.
 	responses bool
+
+	groups   []*group       // to which the handlers belong
+	byTopic  bool           // the groups were found by the topic, because no identifier is known
+	siblings siblings       // only with Options.Encryption
+	sealed   *sealedMessage // only in the route of a single copy; see routeSealed
 }
 
 // Limits of the route cache.
@@ -59,9 +65,7 @@ func (s *routes) add(r *route) {
 
 // resolveHandlers finds the handlers for a route; mu is held.
 func (c *Client) resolveHandlers(r *route) {
-	var groups [4]*group
-	found := groups[:0]
-	r.handlers = r.one[:0]
+	found := r.oneGroup[:0]
 	add := func(g *group) {
 		if !slices.Contains(found, g) {
 			found = append(found, g)
@@ -81,23 +85,44 @@ func (c *Client) resolveHandlers(r *route) {
 		}
 	}
 	if len(found) == 0 {
+		r.byTopic = true
 		addMatching(r.topic)
+	} else if c.o.Encryption != nil {
+		r.siblings = c.findSiblings(r.topic, found)
 	}
 	if len(found) == 0 && c.o.OnMessage == nil {
 		// EMQX treats $queue/FILTER as a shared subscription, and sends its messages without the prefix.
 		addMatching("$queue/" + r.topic)
 	}
+	if len(found) == 0 && c.o.OnMessage != nil {
+		add(&c.unmatched)
+	}
+	c.setGroups(r, found)
+}
+
+// setGroups gives a route the handlers of the groups.
+func (c *Client) setGroups(r *route, groups []*group) {
+	r.groups = groups
+	r.handlers = r.one[:0]
 	// An encrypted message can be decrypted only once, so it cannot go both directly to Request and through the inbox.
-	direct := !c.o.Inline && (len(found) == 1 || c.o.Encryption == nil)
-	for _, g := range found {
+	direct := !c.o.Inline && (len(groups)+len(r.siblings.all) == 1 || c.o.Encryption == nil)
+	for _, g := range groups {
 		if g.responses && direct {
 			r.respond = g.h
 		} else {
 			r.handlers = append(r.handlers, g.h)
 		}
 	}
-	r.responses = len(found) == 1 && found[0].responses
-	if len(found) == 0 && c.o.OnMessage != nil {
-		r.handlers = append(r.handlers, c.o.OnMessage)
+	r.responses = len(groups) == 1 && groups[0].responses
+}
+
+// routeTo returns a route for one message that is like another route, but leads to the given groups. It returns nil if
+// there are none.
+func (c *Client) routeTo(like *route, groups []*group) *route {
+	if len(groups) == 0 {
+		return nil
 	}
+	r := &route{topic: like.topic, siblings: like.siblings}
+	c.setGroups(r, slices.Clone(groups))
+	return r
 }

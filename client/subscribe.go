@@ -28,6 +28,8 @@ type group struct {
 	names []string // the filters without $share/NAME/
 	// responses is set if h passes responses to Request. It does not block, so the reader can call it.
 	responses bool
+	// identified is set once a message has come with the identifier; see lastMessage.
+	identified bool
 }
 
 // maxSubID is the maximum Subscription Identifier. [MQTT-3.8.2.1.2]
@@ -257,6 +259,7 @@ func (c *Client) subscribe(x *call) {
 		c.groups = make(map[uint32]*group)
 	}
 	c.groups[x.group.id] = x.group
+	c.last.overlaps = c.last.overlaps || len(c.groups) > 1
 	for _, s := range x.subs {
 		if c.filters[s.Filter] != nil && c.filters[s.Filter].group == x.group {
 			continue
@@ -325,6 +328,7 @@ func (c *Client) onSuback(conn *connection, b []byte, hdr int) error {
 			f.homes = append(f.homes, home)
 		}
 	}
+	c.routes = routes{} // they depend on which subscriptions are granted
 	c.endCall(x, err)
 	return nil
 }
