@@ -9,6 +9,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/privileged"
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/topic"
 )
 
 // A bridge reports whether it is connected with a retained message and a will to $SYS/broker/connection/NAME/state.
@@ -74,6 +75,45 @@ func asBridge(filters []packet.Subscription) {
 
 func isLeaf(k *packet.Connect) bool {
 	return slices.Contains(k.User, packet.UserProperty{Key: "myelin", Value: "leaf"})
+}
+
+// maxBridgeFilters is the number of filters that a bridge or leaf puts into one SUBSCRIBE.
+const maxBridgeFilters = 8
+
+// shareIdentifier gives the identifier of a SUBSCRIBE from a bridge or leaf to the older subscriptions that overlap it.
+// A bridge uses identifiers only to mark its requests. If an earlier rule has left a filter in its session, that
+// filter's identifier would cause a second copy of each message.
+func (c *conn) shareIdentifier(w *worker, p *packet.Subscribe, rules uint32) error {
+	if len(p.Filters) > maxBridgeFilters {
+		return nil
+	}
+	const noRetained = 2 << packet.RetainHandlingShift
+	older := packet.Subscribe{SubID: p.SubID}
+	var codes []packet.Reason
+	all := c.s.subs.All()
+	w.work += len(all) / deliveriesPerWork
+	for _, old := range all {
+		filter := old.Filter()
+		replaces := func(f packet.Subscription) bool { return f.Filter == filter }
+		overlaps := func(f packet.Subscription) bool { return topic.Overlap(f.Filter, filter) }
+		if old.ID == 0 || old.ID == p.SubID || isShared(filter) || slices.ContainsFunc(p.Filters, replaces) {
+			continue
+		}
+		if !slices.ContainsFunc(p.Filters, overlaps) {
+			continue
+		}
+		f := packet.Subscription{Filter: filter, Options: old.Options&^retainedBits | noRetained}
+		const full = false // it replaces a subscription
+		code, _ := w.decideFilter(&f, c.bounds(w), full, c.sharedClient)
+		if !code.Failed() {
+			older.Filters = append(older.Filters, f)
+			codes = append(codes, code)
+		}
+	}
+	if len(codes) == 0 {
+		return nil
+	}
+	return c.addSubscriptions(w, &older, codes, rules)
 }
 
 // limitsForLeaf returns extra CONNACK properties for a client that declares itself a leaf or a bridge, and nil for any

@@ -38,7 +38,7 @@ func (w *worker) prepareWaiting(p *packet.Publish) outgoing {
 // sendOptions describe how a message is sent to one session.
 type sendOptions struct {
 	copies
-	subIDs *[]uint32 // if there are several subscription identifiers
+	subIDs *[]uint32 // several subscription identifiers; see store.Delivery
 	subID  uint32    // the only subscription identifier; 0: none
 	group  uint32    // see qos.Slot
 	id     uint16
@@ -54,8 +54,8 @@ func (f *sendOptions) dup() bool    { return f.flags&qos.Resend != 0 } // [MQTT-
 
 // deliver sends the messages of m directly to one session, bypassing the store. m must be prepared. It
 // returns false if the session has no connection, or if its client may not read the messages.
-func (w *worker) deliver(sub *route.Sub[*session], ids []uint32, m *publication, group uint32) (ok bool) {
-	f := sendOptions{copies: m.copies, kind: m.kind, subID: sub.ID, subIDs: several(ids), group: group}
+func (w *worker) deliver(sub *route.Sub[*session], m *publication, group uint32) (ok bool) {
+	f := sendOptions{copies: m.copies, kind: m.kind, subID: sub.ID, group: group}
 	f.qos, f.flags = sendsWith(sub, m.msg, group)
 	notStored := m.bypass || (m.oversized && f.qos > 0)
 	f.bypass = notStored && group == 0 && w.viaStore(sub, m.msg)

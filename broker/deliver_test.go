@@ -190,8 +190,8 @@ func TestRecordOfQoS2FailsOnce(t *testing.T) {
 	}
 }
 
-// TestStoredSubIDs checks that messages from the disk have the identifiers of all matching subscriptions
-// [MQTT-3.3.4-4], even for a client without topic aliases.
+// TestStoredSubIDs checks that messages from the disk have the identifiers of their subscriptions [MQTT-3.3.4-5], even
+// for a client without topic aliases.
 func TestStoredSubIDs(t *testing.T) {
 	t.Parallel()
 	r := start(t, Options{SysInterval: -1, DataDir: "data", dataFS: vfs.NewMem()})
@@ -205,9 +205,9 @@ func TestStoredSubIDs(t *testing.T) {
 	p := r.client("p")
 	p.publishAcked(message("a/b", "both", 2, 1))
 	a, _ = r.connect(packet.Connect{ClientID: "a", SessionExpiry: 1000})
-	ids := expect[*packet.Publish](a).SubIDs(nil)
-	slices.Sort(ids)
-	if !slices.Equal(ids, []uint32{1, 200}) { // in any order
-		t.Errorf("got %v, want the subscription identifiers 1 and 200", ids)
+	for _, want := range []uint32{1, 200} {
+		if ids := expect[*packet.Publish](a).SubIDs(nil); !slices.Equal(ids, []uint32{want}) {
+			t.Errorf("got the subscription identifiers %v, want %d", ids, want)
+		}
 	}
 }

@@ -262,19 +262,27 @@ func (w *worker) addTarget(sub *route.Sub[*session], m *publication) {
 	if sub.Opts&route.Durable == 0 {
 		return
 	}
-	sub, ids := m.entry.For(sub, m.isFrom(sub.To))
-	if sub == nil || !w.viaStore(sub, m.msg) || sub.To.ended() {
+	union, copies := m.entry.For(sub, m.isFrom(sub.To))
+	if union == nil || !w.viaStore(union, m.msg) || union.To.ended() {
 		return
 	}
-	if w.mayRead(sub.To, m.msg.Topic(), m.readers) && !w.historyOmits(sub, m) {
-		m.to.targets = append(m.to.targets, targetOf(sub, ids, m.msg, 0))
+	if !w.mayRead(union.To, m.msg.Topic(), m.readers) || w.historyOmits(union, m) {
+		return
+	}
+	if copies == nil {
+		m.to.targets = append(m.to.targets, targetOf(union, m.msg, 0))
+	}
+	for i := range copies {
+		if w.viaStore(&copies[i], m.msg) {
+			m.to.targets = append(m.to.targets, targetOf(&copies[i], m.msg, 0))
+		}
 	}
 }
 
 // targetOf describes a delivery to one subscriber for the store. group is the tag of the shared subscription, or 0.
-func targetOf(sub *route.Sub[*session], ids []uint32, p *packet.Publish, group uint32) store.Target {
+func targetOf(sub *route.Sub[*session], p *packet.Publish, group uint32) store.Target {
 	q, flags := sendsWith(sub, p, group)
-	return store.Target{To: sub.To.store, SubID: sub.ID, SubIDs: several(ids), Group: group, QoS: q, Flags: flags}
+	return store.Target{To: sub.To.store, SubID: sub.ID, Group: group, QoS: q, Flags: flags}
 }
 
 // sendsWith returns the QoS and the flags with which a subscriber gets a message.
@@ -289,33 +297,45 @@ func sendsWith(sub *route.Sub[*session], p *packet.Publish, group uint32) (_ pac
 	return packet.QoS(q), flags
 }
 
-// several returns a pointer to ids if there is more than one subscription identifier, and otherwise nil.
-func several(ids []uint32) *[]uint32 {
-	if len(ids) > 1 {
-		return new(ids)
+// deliverToSubscriber calls deliverCopy for each copy that a session gets. In a run, the copies of one message stay
+// together, so that the client can recognize them. The result reports whether the subscriber counts as a recipient.
+func (w *worker) deliverToSubscriber(sub *route.Sub[*session], m *publication) (matched bool) {
+	if !m.isFrom(sub.To) && m.entry.Overlaps == nil {
+		return w.deliverCopy(sub, m)
 	}
-	return nil
+	union, copies := m.entry.For(sub, m.isFrom(sub.To))
+	if copies == nil {
+		return union != nil && w.deliverCopy(union, m)
+	}
+	run := m.run
+	for i := range m.count() {
+		if run != nil {
+			m.run = run[i : i+1]
+		}
+		for j := range copies {
+			if w.deliverCopy(&copies[j], m) {
+				matched = true
+			}
+		}
+		w.work += len(copies) / deliveriesPerWork
+	}
+	m.run = run
+	return matched
 }
 
-// deliverToSubscriber delivers a message to one session, unless the session gets the message from the store. If
-// m.bypass is set, the store has not taken the message, so a session without a connection loses it. The result reports
-// whether the subscriber counts as a recipient.
-func (w *worker) deliverToSubscriber(sub *route.Sub[*session], m *publication) bool {
-	var ids []uint32
-	if m.isFrom(sub.To) || m.entry.More != nil {
-		if sub, ids = m.entry.For(sub, m.isFrom(sub.To)); sub == nil {
-			return false
-		}
-	}
+// deliverCopy delivers a message for one subscription, unless the session gets it from the store. If m.bypass is set,
+// the store has not taken the message, so a session without a connection loses it. The result reports whether the
+// subscriber counts as a recipient.
+func (w *worker) deliverCopy(sub *route.Sub[*session], m *publication) bool {
 	stored := sub.Opts&route.Durable != 0 && w.viaStore(sub, m.msg) // the first test saves a call
 	if stored && m.oversized {
-		w.deliverOversized(sub, ids, m)
+		w.deliverOversized(sub, m)
 		return true
 	}
 	if stored && (!m.bypass || w.b.isHistory(sub.To)) { // the store has counted what the history loses
 		return true
 	}
-	ok := w.deliver(sub, ids, m, 0)
+	ok := w.deliver(sub, m, 0)
 	if stored && !ok && !sub.To.ended() && w.mayRead(sub.To, m.msg.Topic(), m.readers) {
 		w.b.recordDrop(sub.To, m.msg, DropDiskFull)
 	}

@@ -245,7 +245,7 @@ func (x *handover) add(w *worker, p *plan, d store.Delivery, taken bool, fate se
 		p.planned[sub.To] = backlog{b.messages + 1, b.bytes + int(store.MessageSize(d.Msg))}
 		k.stored = storesFor(k.group, sub) && d.Msg.QoS() > 0
 		if k.stored {
-			move.To = targetOf(sub, nil, d.Msg, k.group.Tag())
+			move.To = targetOf(sub, d.Msg, k.group.Tag())
 		}
 	}
 	p.moves = append(p.moves, move)

@@ -75,7 +75,7 @@ func (s *session) isConnectedClient() bool { return !s.forward && s.load.Load() 
 
 // deliverOversized sends a message that is too large for the store directly to a durable subscriber, or counts the
 // loss. The message is not marked as shared, because a handover to another member would store it.
-func (w *worker) deliverOversized(sub *route.Sub[*session], ids []uint32, m *publication) {
+func (w *worker) deliverOversized(sub *route.Sub[*session], m *publication) {
 	s := sub.To
 	if s.ended() || !w.mayRead(s, m.msg.Topic(), m.readers) || w.historyOmits(sub, m) {
 		return
@@ -88,7 +88,7 @@ func (w *worker) deliverOversized(sub *route.Sub[*session], ids []uint32, m *pub
 	if q, _ := sendsWith(sub, m.msg, 0); m.confirmation != nil && q > 0 && s != m.from {
 		m.confirmation.await(s, w.keep(m.msg, &m.copies))
 	}
-	if !w.deliver(sub, ids, m, 0) {
+	if !w.deliver(sub, m, 0) {
 		w.b.recordOversized(s, m.msg)
 		w.b.confirmDropped(s, m.kept, true)
 	}

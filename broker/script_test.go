@@ -370,6 +370,9 @@ func (s *script) connect(name string, w *words) {
 	if id, ok := w.named["as"]; ok {
 		c.ClientID = id
 	}
+	if w.has("leaf") {
+		c.User = []packet.UserProperty{{Key: "myelin", Value: "leaf"}}
+	}
 	if m, ok := w.named["method"]; ok {
 		c.AuthMethod = m
 		c.HasAuthMethod = true
@@ -495,6 +498,9 @@ func (s *script) ping(got map[string][]string) (news bool) {
 func describe(x packet.Packet) string {
 	if p, ok := x.(*packet.Publish); ok && len(p.Payload()) > 0 {
 		return fmt.Sprintf("%v %q", x, p.Payload())
+	}
+	if a, ok := x.(*packet.Connack); ok {
+		a.User = nil // a leaf gets the broker's random identity
 	}
 	if a, ok := x.(*packet.Connack); ok && a.AssignedClientID != "" {
 		a.AssignedClientID = "*"

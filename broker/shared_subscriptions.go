@@ -178,7 +178,7 @@ func (w *worker) pickMember(g *route.Group[*session], m *publication) {
 	k.sawFull = c.SawFull
 	if sub := k.member; sub != nil && m.msg.QoS() > 0 && sub.QoS > 0 && storesFor(g, sub) {
 		k.stored = true
-		m.to.targets = append(m.to.targets, targetOf(sub, nil, m.msg, g.Tag()))
+		m.to.targets = append(m.to.targets, targetOf(sub, m.msg, g.Tag()))
 		if l := sub.To.load.Load(); l >= 0 { // an estimate until its own loop updates the load
 			sub.To.load.CompareAndSwap(l, l+1)
 		}
@@ -196,13 +196,13 @@ func (w *worker) deliverToMembers(m *publication) (matched bool) {
 			continue
 		}
 		if k.stored && m.oversized {
-			w.deliverOversized(k.member, nil, m)
+			w.deliverOversized(k.member, m)
 			matched = true
 			continue
 		}
 		taken := k.stored && !m.bypass
 		if !taken {
-			taken = w.deliver(k.member, nil, m, k.group.Tag())
+			taken = w.deliver(k.member, m, k.group.Tag())
 		}
 		if taken {
 			w.b.handovers.recheck(k.member.To, k.changes, k.sawFull)

@@ -36,17 +36,27 @@ func (c *conn) onSubscribe(w *worker, b []byte, hdr int) error {
 	}
 	p := x.packet
 	c.reportRefusedFilters(w, &p, x.codes)
+	if c.s.marks.Load()&markLeaf != 0 {
+		if err := c.shareIdentifier(w, &p, x.rules); err != nil {
+			return err
+		}
+	}
+	return c.addSubscriptions(w, &p, x.codes, x.rules)
+}
+
+// addSubscriptions adds the granted filters of a SUBSCRIBE. rules is as for storeSubscriptions.
+func (c *conn) addSubscriptions(w *worker, p *packet.Subscribe, codes []packet.Reason, rules uint32) error {
 	var subs []store.Sub
 	for i := range p.Filters {
-		if c.s.durable() && !x.codes[i].Failed() {
+		if c.s.durable() && !codes[i].Failed() {
 			subs = append(subs, c.subToStore(&p.Filters[i], p.SubID))
 		}
 	}
 	if !slices.ContainsFunc(subs, c.mustStore) {
-		c.subscribed(w, &p, x.codes, mark{})
+		c.subscribed(w, p, codes, mark{})
 		return nil
 	}
-	return c.storeSubscriptions(w, &p, x.codes, subs, x.rules)
+	return c.storeSubscriptions(w, p, codes, subs, rules)
 }
 
 // begunSubscribe is a SUBSCRIBE whose filters are being checked. Other clients or the Authorizer can interrupt that.

@@ -27,7 +27,7 @@ func difference(l line) string {
 	case "set_tcp_nodelay":
 		return unless(l.yes(), "Myelin always disables Nagle's algorithm")
 	case "allow_duplicate_messages":
-		return unless(!l.yes(), "a client gets one copy of a message, even if several of its subscriptions match")
+		return unless(!l.yes(), "a client gets one copy of a message, unless its matching subscriptions have different identifiers")
 	case "upgrade_outgoing_qos":
 		return unless(!l.yes(), "the standard forbids it: subscribe and publish with the QoS that you want")
 	case "check_retain_source":

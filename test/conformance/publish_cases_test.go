@@ -4,6 +4,7 @@ package conformance
 
 import (
 	"fmt"
+	"maps"
 	"strings"
 )
 
@@ -259,13 +260,17 @@ func overlapSubscriptionIDs(e *env) {
 	sub.want(e.topic("a/#"), 0, pVar(pSubscriptionID, 128))
 	sub.want(e.topic("+/b"), 0, pVar(pSubscriptionID, 1))
 	pub.publish(message{topic: e.topic("a/b"), payload: "m", qos: 2})
-	p := sub.receive("m")
-	got := map[uint32]int{}
-	for _, q := range p.all(pSubscriptionID) {
-		got[q.num]++
+	got := map[uint32]byte{}
+	for range 3 {
+		p := sub.receive("m")
+		list := p.all(pSubscriptionID)
+		if len(list) != 1 {
+			e.Fatalf("got %s, want one subscription identifier", p)
+		}
+		got[list[0].num] = p.qos()
 	}
-	if len(got) != 3 || got[1] == 0 || got[268435455] != 1 || got[128] != 1 || p.qos() != 2 {
-		e.Errorf("got %s, want the subscription identifiers 1, 128 and 268435455 at quality of service 2", p)
+	if want := map[uint32]byte{1: 2, 128: 0, 268435455: 0}; !maps.Equal(got, want) {
+		e.Errorf("got these identifiers with their quality of service: %v, want %v", got, want)
 	}
 	sub.nothing(pub, 2)
 	// Each subscription alone carries its own, and one without carries none.

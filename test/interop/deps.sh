@@ -1,7 +1,8 @@
 #!/bin/sh
 # Installs what the interop tests need: Mosquitto's broker and tools, Prometheus, Alertmanager, PostgreSQL, InfluxDB,
 # VictoriaMetrics, HAProxy, nginx, Avahi, OpenSSL, tshark, BearSSL, mbedTLS, Python and MQTT libraries (Debian or
-# Ubuntu), Helm, the npm client, the Go modules. It may be run again, asks nothing, and leaves no service running.
+# Ubuntu), Helm, the npm client, Node-RED, the Go modules. It may be run again, asks nothing, and leaves no service
+# running.
 set -eu
 cd "$(dirname "$0")"
 
@@ -76,9 +77,11 @@ if ! command -v helm >/dev/null && [ ! -x "$helm/bin/helm" ]; then
 fi
 
 # npm ci starts from nothing each time; it is not needed if what is there fits the lock file.
-if ! cmp -s js/package-lock.json js/node_modules/.interop-lock; then
-	(cd js && npm ci --no-audit --no-fund --loglevel=error)
-	cp js/package-lock.json js/node_modules/.interop-lock
-fi
+for folder in js node-red; do
+	if ! cmp -s $folder/package-lock.json $folder/node_modules/.interop-lock; then
+		(cd $folder && npm ci --ignore-scripts --no-audit --no-fund --loglevel=error)
+		cp $folder/package-lock.json $folder/node_modules/.interop-lock
+	fi
+done
 
 go mod download

@@ -34,9 +34,15 @@ func launch(t *testing.T, b *broker, name string, args ...string) *tool {
 	if err != nil {
 		t.Fatal(err)
 	}
+	return startTool(t, name, append([]string{"-h", host, "-p", port}, args...)...)
+}
+
+// startTool starts a program, which is killed at the end of the test.
+func startTool(t *testing.T, name string, args ...string) *tool {
+	t.Helper()
 	o := &tool{lines: make(chan string, inboxSize), errs: new(logBuffer)}
 	// Line buffering, as the tools' output goes to a pipe.
-	o.cmd = exec.Command("stdbuf", append([]string{"-oL", name, "-h", host, "-p", port}, args...)...)
+	o.cmd = exec.Command("stdbuf", append([]string{"-oL", name}, args...)...)
 	o.cmd.Stderr = o.errs
 	out, err := o.cmd.StdoutPipe()
 	if err != nil {

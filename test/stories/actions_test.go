@@ -170,6 +170,11 @@ func (p *player) replace(l *link, w words) {
 	if q == nil || q == l {
 		return
 	}
+	// A subscription that gains or loses its identifier changes the number of copies, so that happens beforehand.
+	if sub := l.session.subs[w[1]]; sub != nil && sub.unnamed != (l.version < packet.V5) {
+		first := p.request(l, w)
+		p.step(func() { p.model.request(l, []*request{first}) })
+	}
 	p.lag(l.node, 4*time.Millisecond)
 	var traffic []*request
 	var subscribe *request

@@ -3,6 +3,7 @@
 package stories
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -23,7 +24,7 @@ func (m *model) request(l *link, all []*request) {
 			m.fail("no answer", "%s has no answer to %v", l.id, w)
 		case w[0] == "unsub":
 			if sub := s.subs[w[1]]; sub != nil {
-				s.removed[w[1]] = sub.SubOptions
+				s.removed[w[1]] = sub
 			}
 			m.unsubscribe(s, w[1], m.step)
 			delete(s.suspended, w[1])
@@ -116,24 +117,62 @@ func (m *model) publish(x *message, doubtful bool) {
 	}
 }
 
-// entitle gives a session one claim for all its subscriptions that match a message [MQTT-3.3.4-2].
+// entitle gives a session one claim for each identifier among its subscriptions that match a message [MQTT-3.3.4-5].
+// Subscriptions without an identifier join the first claim.
 func (m *model) entitle(s *session, x *message, doubtful bool) {
-	c := &claim{message: x, session: s, levels: []packet.QoS{0}, optional: true}
+	var named, unnamed, removed []string
 	for filter, sub := range s.subs {
-		if own := sub.NoLocal() && x.from == s.id; matches(filter, x) && !own { // [MQTT-3.8.3-3]
-			c.filters = append(c.filters, filter)
-			c.optional = false
-			c.levels[0], c.flagged = max(c.levels[0], min(x.qos, sub.QoS())), c.flagged || (x.retain && sub.RetainAsPublished())
+		switch own := sub.NoLocal() && x.from == s.id; { // [MQTT-3.8.3-3]
+		case own || !matches(filter, x):
+		case sub.unnamed:
+			unnamed = append(unnamed, filter)
+		default:
+			named = append(named, filter)
 		}
 	}
-	for filter, o := range s.removed { // an UNSUBSCRIBE takes effect by the time of its UNSUBACK
+	for filter := range s.removed { // an UNSUBSCRIBE takes effect by the time of its UNSUBACK
 		if matches(filter, x) {
-			c.levels, c.flagged = append(c.levels, min(x.qos, o.QoS())), c.flagged || (x.retain && o.RetainAsPublished())
+			removed = append(removed, filter)
 		}
+	}
+	slices.SortFunc(named, func(a, b string) int { return cmp.Compare(m.identify(a), m.identify(b)) })
+	slices.Sort(removed)
+	for i, filter := range named {
+		filters := []string{filter}
+		if i == 0 {
+			filters = append(filters, unnamed...)
+		}
+		m.entitleCopy(&claim{message: x, session: s, filters: filters, identifier: filter}, removed, doubtful)
+	}
+	if len(named) == 0 && len(unnamed) > 0 {
+		m.entitleCopy(&claim{message: x, session: s, filters: unnamed}, removed, doubtful)
+	}
+	for _, filter := range removed {
+		if !s.removed[filter].unnamed && !slices.Contains(named, filter) && (len(named) > 0 || len(unnamed) == 0) {
+			m.entitleCopy(&claim{message: x, session: s, identifier: filter}, removed, doubtful)
+		}
+	}
+}
+
+// entitleCopy completes and adds the claim for one copy of a message. It has the highest QoS of its subscriptions
+// [MQTT-3.3.4-2].
+func (m *model) entitleCopy(c *claim, removed []string, doubtful bool) {
+	s := c.session
+	x := c.message
+	c.levels = []packet.QoS{0}
+	c.optional = len(c.filters) == 0
+	for _, filter := range c.filters {
+		sub := s.subs[filter]
+		c.levels[0] = max(c.levels[0], min(x.qos, sub.QoS()))
+		c.flagged = c.flagged || (x.retain && sub.RetainAsPublished())
+	}
+	for _, filter := range removed {
+		o := s.removed[filter]
+		c.levels = append(c.levels, min(x.qos, o.QoS()))
+		c.flagged = c.flagged || (x.retain && o.RetainAsPublished())
 	}
 	away, leaving, readable := s.link == nil && s.left != m.step, s.left == m.step, m.mayRead(s, x.topic)
 	switch {
-	case len(c.filters) == 0 && len(c.levels) == 1:
 	case away && c.levels[0] == 0 && !m.settings.has("qos0"):
 	case !readable && m.rules.filter: // without the filter, its subscription is revoked when it returns
 	default:
@@ -249,7 +288,7 @@ func (m *model) offer(s *session, filter string, x *message, optional bool) {
 	if x.name != "empty" { // [MQTT-3.3.1-7]
 		c := &claim{
 			message: x, session: s, retained: true, filters: []string{filter}, levels: []packet.QoS{min(x.qos, s.subs[filter].QoS())},
-			flagged: true, optional: optional || !m.mayRead(s, x.topic),
+			identifier: filter, flagged: true, optional: optional || !m.mayRead(s, x.topic),
 		}
 		if sub := s.subs[filter]; !sub.fetching.IsZero() {
 			c.allow(sub.fetchQoS)

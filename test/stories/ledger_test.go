@@ -5,7 +5,6 @@ package stories
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
@@ -15,31 +14,31 @@ import (
 // claim is the right of one session, or of one group, to one message. A delivery settles it, or a justified loss.
 type claim struct {
 	*message
-	session   *session
-	group     *group
-	filters   []string     // the subscriptions of the session that it is for
-	levels    []packet.QoS // with which it may come; a group adds the one of its member
-	barred    []*session   // those that the rules did not allow to read it when it was published
-	former    []*session   // members that have left the group since
-	retained  bool         // it is for a new subscription
-	optional  bool         // it may come, but need not
-	refused   bool         // the publisher was refused, so it is optional and takes no room
-	flagged   bool         // it may come with the retain flag
-	reflagged bool         // but only because its subscription was replaced
-	stranded  bool         // at some time in this step no member of its group could take it
-	repeat    bool         // it may come again, as QoS 1 allows
-	volatile  bool         // its group had no durable member, so a single broker keeps it in memory
-	made      int          // the step in which it began to wait
+	session    *session
+	group      *group
+	filters    []string     // the subscriptions of the session that it is for
+	identifier string       // the filter whose subscription identifier it has
+	levels     []packet.QoS // with which it may come; a group adds the one of its member
+	barred     []*session   // those that the rules did not allow to read it when it was published
+	former     []*session   // members that have left the group since
+	retained   bool         // it is for a new subscription
+	optional   bool         // it may come, but need not
+	refused    bool         // the publisher was refused, so it is optional and takes no room
+	flagged    bool         // it may come with the retain flag
+	reflagged  bool         // but only because its subscription was replaced
+	stranded   bool         // at some time in this step no member of its group could take it
+	repeat     bool         // it may come again, as QoS 1 allows
+	volatile   bool         // its group had no durable member, so a single broker keeps it in memory
+	made       int          // the step in which it began to wait
 
 	state     state
 	to        *session   // from here on for a message that was sent
 	sentWith  packet.QoS //
 	id        uint16
 	settled   time.Time
-	overtaken string   // what has come too early
-	takenFor  []uint32 // the subscription identifiers of the PUBLISH that has settled it
-	unordered bool     // it is retained, and live messages need not wait for it any longer
-	counted   string   // a drop that was counted for it without a justification
+	overtaken string // what has come too early
+	unordered bool   // it is retained, and live messages need not wait for it any longer
+	counted   string // a drop that was counted for it without a justification
 
 	surelyLost bool // the counted losses leave no doubt about it
 }
@@ -277,7 +276,10 @@ func (m *model) receive(e event) {
 		l.flying[p.ID] = true
 		m.checkIdentifier(e)
 	}
-	ids := m.identifiersOf(e)
+	ids := p.SubIDs(nil)
+	if len(ids) > 1 {
+		m.fail("several subscription identifiers", "%s gets %v", s.id, p)
+	}
 	var best *claim
 	problem := "message without a claim"
 	for _, c := range m.claims {
@@ -310,7 +312,6 @@ func (m *model) receive(e event) {
 		return
 	}
 	m.checkOrder(best, e)
-	best.takenFor = ids
 	best.to, best.id, best.sentWith, best.optional = s, p.ID, p.QoS(), best.optional && s.link != l
 	if p.QoS() == 0 {
 		m.settle(best, done)
@@ -362,22 +363,6 @@ func (m *model) checkIdentifier(e event) {
 	}
 }
 
-// identifiersOf returns the subscription identifiers of a PUBLISH. With Retain As Published, a retained copy may have
-// settled the claim of the live copy. The live copy, which has several identifiers, then takes the retained one's
-// place.
-func (m *model) identifiersOf(e event) []uint32 {
-	ids := e.publish.SubIDs(nil)
-	if len(ids) < 2 || !e.retained || e.name == "empty" {
-		return ids
-	}
-	for _, c := range m.claims {
-		if c.name == e.name && c.session == e.link.session && c.group == nil && !c.retained && len(c.takenFor) == 1 {
-			return c.takenFor
-		}
-	}
-	return ids
-}
-
 // isFor reports whether a PUBLISH with these subscription identifiers may be for the subscription of a claim.
 func (m *model) isFor(c *claim, ids []uint32) bool {
 	if len(ids) == 0 {
@@ -387,8 +372,7 @@ func (m *model) isFor(c *claim, ids []uint32) bool {
 	if c.group != nil {
 		return filter == c.group.filter
 	}
-	names := func(id uint32) bool { return m.filters[id-1] == c.filters[0] }
-	return !strings.HasPrefix(filter, "$share/") && (!c.retained || len(c.filters) == 0 || slices.ContainsFunc(ids, names))
+	return filter == c.identifier
 }
 
 // objection returns why a PUBLISH cannot settle a claim, or "".

@@ -59,14 +59,14 @@ type session struct {
 	id           string
 	link         *link // nil while the client is away
 	subs         map[string]*subscription
-	suspended    map[string]packet.SubOptions // the subscriptions that the rules deny
+	suspended    map[string]*subscription // the subscriptions that the rules deny
 	expiry       int
 	will         *message
 	delay        int
 	ends, willAt period
-	removed      map[string]packet.SubOptions // the subscriptions that it has unsubscribed from in this step
-	left         int                          // the step in which its last connection ended
-	crashed      int                          // the step in which the node of its connection was killed
+	removed      map[string]*subscription // the subscriptions that it has unsubscribed from in this step
+	left         int                      // the step in which its last connection ended
+	crashed      int                      // the step in which the node of its connection was killed
 	ended        bool
 	// meanings has the message of each packet identifier. It is nil unless the session has begun as a durable one.
 	meanings map[uint16]string
@@ -142,8 +142,8 @@ func (m *model) connect(l *link, k *packet.Connect, r *request) {
 	if present := s != nil && !s.ended; present != r.present {
 		m.fail("wrong Session Present", "got %v, want %v", r.present, present)
 	} else if !present {
-		s = &session{id: l.id, subs: map[string]*subscription{}, removed: map[string]packet.SubOptions{}}
-		s.suspended = map[string]packet.SubOptions{}
+		s = &session{id: l.id, subs: map[string]*subscription{}, removed: map[string]*subscription{}}
+		s.suspended = map[string]*subscription{}
 		if k.SessionExpiry > 0 {
 			s.meanings = map[uint16]string{}
 		}
@@ -289,12 +289,13 @@ func (m *model) revoke(s *session) {
 	for filter, sub := range s.subs {
 		if !m.rules.filter && !m.mayRead(s, plain(filter)) {
 			m.unsubscribe(s, filter, 0)
-			s.suspended[filter] = sub.SubOptions
+			s.suspended[filter] = sub
 		}
 	}
-	for filter, o := range s.suspended {
+	for filter, sub := range s.suspended {
 		if m.mayRead(s, plain(filter)) {
-			m.subscribe(s, filter, o&^(3<<packet.RetainHandlingShift)|2<<packet.RetainHandlingShift)
+			m.subscribe(s, filter, sub.SubOptions&^(3<<packet.RetainHandlingShift)|2<<packet.RetainHandlingShift)
+			s.subs[filter].unnamed = sub.unnamed
 		}
 	}
 }

@@ -17,7 +17,7 @@ func (m *model) checkOrder(c *claim, e event) {
 	isRetainedTwin := func(x *claim) bool {
 		return x.retained && x.message == c.message && x.session == c.session && x.state == waiting
 	}
-	mayBeTwin := !c.retained && e.retained && len(e.publish.SubIDs(nil)) < 2 && m.count(isRetainedTwin) > 0 // see identifiersOf
+	mayBeTwin := !c.retained && e.retained && m.count(isRetainedTwin) > 0 // Retain As Published makes them alike
 	if c.group != nil || c.repeat || c.name == "empty" || mayBeTwin {
 		return
 	}

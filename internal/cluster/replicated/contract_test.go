@@ -155,9 +155,6 @@ func subscriptionsFor(name string, t store.Target) []store.Sub {
 		sub.Options |= 1 << 3 // Retain As Published
 	case t.Flags&store.Shared != 0:
 		sub.Filter = "$share/" + t.To.(*trioSession).id + "/" + name
-	case t.SubIDs != nil:
-		sub.ID = (*t.SubIDs)[0]
-		return []store.Sub{sub, {Filter: name + "/#", ID: (*t.SubIDs)[1]}}
 	}
 	return []store.Sub{sub}
 }

@@ -155,6 +155,12 @@ func (st *state) growsAfterGrace() bool { return st.format >= format14 }
 // reported even if it arrived. See state_drops.go.
 func (st *state) settlesDrops() bool { return st.format >= format14 }
 
+// Since format 15.
+
+// sendsCopyPerID reports whether a session gets one copy of a message for each subscription identifier. See
+// combinedCopy.
+func (st *state) sendsCopyPerID() bool { return st.format >= format15 }
+
 // What only older formats do.
 
 // isUsedInFormat1 reports whether the state has format 1, which stores no stage, and nodes have already used it.
@@ -227,4 +233,15 @@ func (st *state) restartGraceInFormat9() {
 	if st.hasBurstCapacity() && !st.pausesGrace() {
 		st.resumed = st.now
 	}
+}
+
+// combinedCopy returns the only copy that a session gets before format 15. It has the identifiers of all matching
+// subscriptions [MQTT-3.3.4-4].
+func (m *routed) combinedCopy(union *route.Sub[*subscriber], own bool) messageCopy {
+	c := m.copyFor(union)
+	if ids := m.Overlaps[union.To].IDs(own); len(ids) > 1 {
+		c.options.subID = 0
+		c.options.subIDs = new(ids)
+	}
+	return c
 }

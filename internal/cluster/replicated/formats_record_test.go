@@ -72,6 +72,7 @@ func (w *recorder) run(previous, newest uint8) {
 	w.leaveGroup()
 	w.expireMany()
 	w.outlastGrace()
+	w.overlap()
 	w.addEachNewKind()
 	w.exceedBlockWork()
 }
@@ -259,6 +260,20 @@ func (w *recorder) outlastGrace() {
 	w.add("n1", time.Hour.Milliseconds(), three...)
 	w.start("n2")
 	w.add("n1", 1, slices.Repeat(three, 5)...)
+}
+
+// overlap publishes to clients whose subscriptions overlap. They are enough for a broadcast.
+func (w *recorder) overlap() {
+	w.agree(store.Rules{})
+	subs := []store.Sub{{Filter: "both", ID: 2, Options: 1}, {Filter: "both/#", ID: 1, Options: 2}}
+	for i := range 6 {
+		epoch := w.connect("n1", store.ClaimRequest{ClientID: fmt.Sprint("overlap", i)}, subs...)
+		w.add("n1", 1, record{kind: kindDetach, epoch: epoch, expiry: neverExpires}, messageTo("both", 0))
+	}
+	w.wait(5, stepPeriod)
+	if got := w.sessions["overlap5"].queue.messages; got != 2 {
+		w.t.Errorf("a broadcast has queued %d copies, want 2", got)
+	}
 }
 
 // exceedBlockWork stops a node whose clients receive each other's wills. That is more than twice blockWork.

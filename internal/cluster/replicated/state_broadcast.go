@@ -135,14 +135,19 @@ func (st *state) subscriptionsFor(s *session, name string) route.Result[*subscri
 func (st *state) giveBroadcast(s *session, b *broadcast, found *route.Result[*subscriber]) {
 	m := b.message
 	st.work++
-	sub, ids := found.For(&found.Subs[0], s.number == b.own)
-	if sub == nil || s.isIn(b.forbidden) || !sub.Queues(uint8(m.qos), m.retain, b.queueQoS0) {
+	if s.isIn(b.forbidden) {
 		return
 	}
 	o := sess.Offer{Size: m.size(), Kind: b.kind, AllFull: b.allFull, Free: b.free, FreeAfterGrace: b.freeAfterGrace}
-	queued := st.enqueue(m, target{s, newOptions(m.qos, m.retain, sub, ids)}, o)
-	if queued && b.unchecked && st.writer.name == st.self {
-		st.effects.unchecked = append(st.effects.unchecked, unchecked{s, s.queue.end() - 1, st.outline(m)})
+	var buffer [2]messageCopy
+	for _, c := range st.appendCopies(buffer[:0], &routed{found, m.qos, m.retain, b.queueQoS0}, &found.Subs[0], s.number == b.own) {
+		if !c.queued {
+			continue
+		}
+		queued := st.enqueue(m, target{s, c.options}, o)
+		if queued && b.unchecked && st.writer.name == st.self {
+			st.effects.unchecked = append(st.effects.unchecked, unchecked{s, s.queue.end() - 1, st.outline(m)})
+		}
 	}
 }
 

@@ -88,7 +88,7 @@ func (st *state) pickMember(g *group, c *choice) target {
 	if c.SawFull && s.node == nil {
 		st.unsettle(g)
 	}
-	o := newOptions(c.qos, c.retain, new(s.routeSub(s.subs.get(g.name))), nil)
+	o := newOptions(c.qos, c.retain, new(s.routeSub(s.subs.get(g.name))))
 	o.flags |= store.Shared
 	o.group = st.tagOf(g)
 	return target{s, o}

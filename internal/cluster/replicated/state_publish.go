@@ -3,10 +3,8 @@ package replicated
 import (
 	"slices"
 
-	"github.com/myelin-mqtt/myelin/internal/core/route"
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
-	"github.com/myelin-mqtt/myelin/packet"
 )
 
 // target is a session that a message is queued for.
@@ -74,7 +72,9 @@ type matched struct{ any, shared, broadcast bool }
 // message becomes a broadcast, absent subscribers may be left out of st.targets, unless the parameter all is true.
 func (st *state) match(a *store.Arrival, own *session, forbidden []uint64, all bool) (result matched) {
 	found := st.matches.Find(a.Msg.Topic())
+	m := routed{&found.Result, a.Msg.QoS(), a.Msg.Retain(), st.rules.QueueQoS0}
 	direct := len(st.effects.direct)
+	var buffer [2]messageCopy
 	var groups []*group
 	absent := 0
 	for i := range found.Subs {
@@ -86,21 +86,22 @@ func (st *state) match(a *store.Arrival, own *session, forbidden []uint64, all b
 		if result.broadcast && !all && found.Subs[i].To.away {
 			continue
 		}
-		sub, ids := found.For(&found.Subs[i], s == own)
-		if sub == nil || s.ended || s.isIn(forbidden) {
+		if s.ended || s.isIn(forbidden) {
 			continue
 		}
-		result.any = true
-		o := newOptions(a.Msg.QoS(), a.Msg.Retain(), sub, ids)
-		if sub.Queues(uint8(a.Msg.QoS()), a.Msg.Retain(), st.rules.QueueQoS0) {
-			st.targets = append(st.targets, target{s, o})
-			if s.awaitsBroadcasts() {
-				absent++
-				result.broadcast = absent >= st.bounds.broadcastFrom && st.worksInSteps()
+		queued := len(st.targets)
+		for _, c := range st.appendCopies(buffer[:0], &m, &found.Subs[i], s == own) {
+			result.any = true
+			if o := c.options; c.queued {
+				st.targets = append(st.targets, target{s, o})
+			} else if h := s.handle; h != nil {
+				x := store.Direct{To: h.sink, SubIDs: o.subIDs, Tail: h.Tail(), SubID: o.subID, Flags: o.flags}
+				st.effects.direct = append(st.effects.direct, x)
 			}
-		} else if h := s.handle; h != nil {
-			x := store.Direct{To: h.sink, SubIDs: o.subIDs, Tail: h.Tail(), SubID: o.subID, Flags: o.flags}
-			st.effects.direct = append(st.effects.direct, x)
+		}
+		if len(st.targets) > queued && s.awaitsBroadcasts() {
+			absent++
+			result.broadcast = absent >= st.bounds.broadcastFrom && st.worksInSteps()
 		}
 	}
 	a.Direct = st.effects.direct[direct:]
@@ -118,21 +119,6 @@ func (st *state) match(a *store.Arrival, own *session, forbidden []uint64, all b
 	result.any = result.any || len(groups) > 0
 	result.shared = len(groups) > 0
 	return result
-}
-
-// newOptions returns the options for delivering a message, published with the given QoS and RETAIN flag, to a
-// subscription. sub and ids are the results of route.Result.For.
-func newOptions(published packet.QoS, retain bool, sub *route.Sub[*subscriber], ids []uint32) deliveryOptions {
-	q, retain := sub.Sends(uint8(published), retain)
-	o := deliveryOptions{qos: packet.QoS(q), subID: sub.ID}
-	if retain {
-		o.flags = store.Retain
-	}
-	if len(ids) > 1 {
-		o.subID = 0
-		o.subIDs = new(slices.Sorted(slices.Values(ids)))
-	}
-	return o
 }
 
 // retain replaces or removes the retained message of a topic. [MQTT-3.3.1-5] [MQTT-3.3.1-6] [MQTT-3.3.1-7]

@@ -51,7 +51,7 @@ func (st *state) sysTarget(m *packet.Publish, id string, from *node) (_ target, 
 	if i < 0 {
 		return target{}, false
 	}
-	return target{s, newOptions(m.QoS(), m.Retain(), &subs[i], nil)}, true
+	return target{s, newOptions(m.QoS(), m.Retain(), &subs[i])}, true
 }
 
 func (st *state) queueSys(r *record) {

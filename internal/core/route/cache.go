@@ -132,7 +132,10 @@ func (c *Cache[T]) miss(name []byte, h, epoch uint64, i int, known bool) *Entry[
 		return old
 	}
 	r, lasting := c.merge()
-	weight := 1 + len(r.Subs) + len(r.Groups) + 4*(len(r.More)+len(r.Own))
+	weight := 1 + len(r.Subs) + len(r.Groups)
+	for _, o := range r.Overlaps {
+		weight += 4 * len(o.subs)
+	}
 	if weight > maxCachedEntry || len(name) > maxCachedName || (!known && c.tags[i].seen != tag) {
 		if known {
 			c.drop(i)

@@ -9,20 +9,10 @@ type Result[T comparable] struct {
 	// own list, so it must not be changed, and it may contain sessions that have ended.
 	Subs   []Sub[T]
 	Groups []*Group[T] // shared subscriptions; some may have no members left
-	// More holds the subscription identifiers of sessions that have several [MQTT-3.3.4-4]. A single identifier is in
-	// Sub.ID.
-	More map[T][]uint32
-	// Own says how a session gets its own messages if only some of its matching subscriptions have NoLocal.
-	Own     map[T]Own[T]
-	Durable int  // the number of Subs that are Durable and have a QoS above 0
-	Forward bool // at least one element of Subs has the Forward option
-}
-
-// Own describes how a session receives the messages that it has published itself. It combines only the session's
-// subscriptions without NoLocal. [MQTT-3.8.3-3]
-type Own[T comparable] struct {
-	Sub Sub[T]
-	IDs []uint32 // nil unless there are several, as in Result.More
+	// Overlaps has the sessions that Subs does not describe fully. For uses it.
+	Overlaps map[T]*Overlap[T]
+	Durable  int  // the number of Subs that are Durable and have a QoS above 0
+	Forward  bool // at least one element of Subs has the Forward option
 }
 
 // fewSubs is the number of subscriptions up to which no index is needed to find a session.
@@ -33,11 +23,10 @@ const keepSubs = 16384
 
 // merger combines the lists that match a name into one Result.
 type merger[T comparable] struct {
-	subs   []Sub[T]
-	groups []*Group[T]
-	index  map[T]int // index in subs by session, if there are many
-	more   map[T][]uint32
-	own    map[T]Own[T]
+	subs     []Sub[T]
+	groups   []*Group[T]
+	index    map[T]int // index in subs by session, if there are many
+	overlaps map[T]*Overlap[T]
 }
 
 // merge combines lists into one Result. lasting is true if the result refers only to the immutable lists. Otherwise its
@@ -56,7 +45,7 @@ func (m *merger[T]) merge(lists []*list[T]) (r Result[T], lasting bool) {
 			m.groups = append(m.groups, l.groups()...)
 		}
 		m.mergeSubs(lists)
-		r = Result[T]{Subs: m.subs, Groups: m.groups, More: m.more, Own: m.own}
+		r = Result[T]{Subs: m.subs, Groups: m.groups, Overlaps: m.finishOverlaps()}
 	}
 	for _, s := range r.Subs {
 		if s.QoS > 0 && s.Opts&Durable != 0 {
@@ -128,65 +117,32 @@ func Combine[T comparable](subs []Sub[T]) Result[T] {
 	for i := 1; i < len(subs); i++ {
 		m.join(&subs[0], subs[i])
 	}
-	return Result[T]{Subs: subs[:min(len(subs), 1)], More: m.more, Own: m.own}
+	return Result[T]{Subs: subs[:min(len(subs), 1)], Overlaps: m.finishOverlaps()}
 }
 
-// join merges subscription b into a, which belongs to the same session.
+// join merges subscription b into a, which belongs to the same session. Subscriptions without identifiers that agree
+// about NoLocal need no Overlap, because their union says everything.
 func (m *merger[T]) join(a *Sub[T], b Sub[T]) {
-	ids := withID(m.more[a.To], a.ID, b.ID)
-	if own, mixed := m.own[a.To]; mixed || (a.Opts^b.Opts)&NoLocal != 0 {
-		m.joinOwn(own, mixed, *a, b)
+	o := m.overlaps[a.To]
+	if o == nil && (a.ID != 0 || b.ID != 0 || a.isNoLocal() != b.isNoLocal()) {
+		o = &Overlap[T]{subs: []Sub[T]{*a}}
+		if m.overlaps == nil {
+			m.overlaps = make(map[T]*Overlap[T])
+		}
+		m.overlaps[a.To] = o
+	}
+	if o != nil {
+		o.subs = append(o.subs, b)
 	}
 	union(a, b)
-	if len(ids) > 1 {
-		if m.more == nil {
-			m.more = make(map[T][]uint32)
-		}
-		m.more[a.To] = ids
-	}
 }
 
-// joinOwn updates m.own, which says how a session receives the messages that it publishes itself. It is called when
-// subscription b is merged into subscription a. A session has an entry in m.own only if its subscriptions disagree
-// about NoLocal. The flag mixed is true if that entry already exists, and the parameter own is then its current value.
-func (m *merger[T]) joinOwn(own Own[T], mixed bool, a, b Sub[T]) {
-	switch {
-	case !mixed && a.Opts&NoLocal != 0:
-		own = Own[T]{Sub: b}
-	case !mixed:
-		own = Own[T]{Sub: a, IDs: slices.Clone(m.more[a.To])}
-	case b.Opts&NoLocal == 0:
-		ids := withID(own.IDs, own.Sub.ID, b.ID)
-		union(&own.Sub, b)
-		if len(ids) > 1 {
-			own.IDs = ids
-		}
+// finishOverlaps returns the overlaps, after the last call of join.
+func (m *merger[T]) finishOverlaps() map[T]*Overlap[T] {
+	for _, o := range m.overlaps {
+		o.finish()
 	}
-	if m.own == nil {
-		m.own = make(map[T]Own[T])
-	}
-	m.own[a.To] = own
-}
-
-// union combines two subscriptions of the same session.
-func union[T comparable](a *Sub[T], b Sub[T]) {
-	if a.ID == 0 {
-		a.ID = b.ID
-	}
-	a.QoS = max(a.QoS, b.QoS)
-	a.Opts = a.Opts&b.Opts&NoLocal | (a.Opts|b.Opts)&^NoLocal
-}
-
-// withID appends id to the subscription identifiers in ids, unless id is 0. A session with only one identifier so far
-// has no slice yet. That identifier is passed in the parameter first, and is inserted before id. Duplicates are kept.
-func withID(ids []uint32, first, id uint32) []uint32 {
-	if id == 0 {
-		return ids
-	}
-	if len(ids) == 0 && first != 0 {
-		ids = append(ids, first)
-	}
-	return append(ids, id)
+	return m.overlaps
 }
 
 // reset empties the merger, so that it does not keep sessions in memory.
@@ -203,6 +159,5 @@ func (m *merger[T]) reset() {
 	clear(m.index)
 	m.subs = m.subs[:0]
 	m.groups = m.groups[:0]
-	m.more = nil
-	m.own = nil
+	m.overlaps = nil
 }

@@ -57,13 +57,44 @@ func (m *model) drop(f topic.Filter, to *sess) {
 	}
 }
 
-// want is what one session should get.
-type want struct {
-	qos, opts uint8
-	ids       []uint32 // sorted
-	own       bool     // it gets its own messages
-	ownQoS    uint8
-	ownIDs    []uint32
+// want holds the matching subscriptions of one session.
+type want []Sub[*sess]
+
+// union returns the highest QoS and the combined options.
+func (w want) union() (qos, opts uint8) {
+	opts = NoLocal
+	for _, s := range w {
+		qos = max(qos, s.QoS)
+		opts = opts&s.Opts&NoLocal | (opts|s.Opts)&^NoLocal
+	}
+	return qos, opts
+}
+
+// copies returns the copies that the session gets, by ascending identifier.
+func (w want) copies(own bool) (all []Sub[*sess]) {
+	byID := map[uint32]want{}
+	for _, s := range w {
+		if !own || s.Opts&NoLocal == 0 {
+			byID[s.ID] = append(byID[s.ID], s)
+		}
+	}
+	ids := slices.Sorted(maps.Keys(byID))
+	if len(ids) > 1 && ids[0] == 0 {
+		ids = ids[1:]
+		byID[ids[0]] = append(byID[ids[0]], byID[0]...)
+	}
+	for _, id := range ids {
+		qos, opts := byID[id].union()
+		all = append(all, Sub[*sess]{w[0].To, id, qos, opts})
+	}
+	return all
+}
+
+func copiesOf(e *Entry[*sess], s Sub[*sess], own bool) (all []Sub[*sess]) {
+	for c := range e.Copies(&s, own) {
+		all = append(all, *c)
+	}
+	return all
 }
 
 func (m *model) match(name string) (subs map[*sess]want, groups map[topic.Filter]bool) {
@@ -74,23 +105,7 @@ func (m *model) match(name string) (subs map[*sess]want, groups map[topic.Filter
 			continue
 		}
 		for to, s := range l {
-			w, had := subs[to]
-			if !had {
-				w.opts = NoLocal
-			}
-			w.qos = max(w.qos, s.QoS)
-			w.opts = w.opts&s.Opts&NoLocal | (w.opts|s.Opts)&^NoLocal
-			if s.ID != 0 {
-				w.ids = append(w.ids, s.ID)
-			}
-			if s.Opts&NoLocal == 0 {
-				w.own = true
-				w.ownQoS = max(w.ownQoS, s.QoS)
-				if s.ID != 0 {
-					w.ownIDs = append(w.ownIDs, s.ID)
-				}
-			}
-			subs[to] = w
+			subs[to] = append(subs[to], s)
 		}
 	}
 	for f := range m.shared {
@@ -99,16 +114,6 @@ func (m *model) match(name string) (subs map[*sess]want, groups map[topic.Filter
 		}
 	}
 	return subs, groups
-}
-
-// ids returns all identifiers of s, sorted.
-func ids(s Sub[*sess], more []uint32) []uint32 {
-	all := slices.Clone(more)
-	if len(all) == 0 && s.ID != 0 {
-		all = []uint32{s.ID}
-	}
-	slices.Sort(all)
-	return all
 }
 
 // check compares an entry with the model. The entry may still have sessions that have ended.
@@ -127,18 +132,13 @@ func (m *model) check(t interface{ Fatalf(string, ...any) }, e *Entry[*sess], na
 			t.Fatalf("%q: session %d is there or there twice and should not be", name, s.To.n)
 		}
 		delete(subs, s.To)
-		slices.Sort(w.ids)
-		slices.Sort(w.ownIDs)
-		if got := ids(s, e.More[s.To]); s.QoS != w.qos || s.Opts != w.opts || !slices.Equal(got, w.ids) {
-			t.Fatalf("%q: session %d: got qos %d opts %b ids %v, want %d %b %v", name, s.To.n, s.QoS, s.Opts, got, w.qos, w.opts, w.ids)
+		if qos, opts := w.union(); s.QoS != qos || s.Opts != opts {
+			t.Fatalf("%q: session %d: got qos %d opts %b, want %d %b", name, s.To.n, s.QoS, s.Opts, qos, opts)
 		}
-		own, mixed := e.Own[s.To]
-		if !mixed {
-			own = Own[*sess]{Sub: s, IDs: e.More[s.To]}
-		}
-		if gets := own.Sub.Opts&NoLocal == 0; gets != w.own || (gets &&
-			(own.Sub.QoS != w.ownQoS || !slices.Equal(ids(own.Sub, own.IDs), w.ownIDs))) {
-			t.Fatalf("%q: session %d: own messages: got %+v, want %+v", name, s.To.n, own, w)
+		for _, own := range []bool{false, true} {
+			if got, want := copiesOf(e, s, own), w.copies(own); !slices.Equal(got, want) {
+				t.Fatalf("%q: session %d, own message: %t: got the copies %+v, want %+v", name, s.To.n, own, got, want)
+			}
 		}
 	}
 	for to := range subs {

@@ -1,29 +1,49 @@
 package route
 
-// For returns the subscription to use when delivering a message to sub, which is an element of r.Subs. It returns nil
-// if the session does not get the message. If several subscription identifiers apply, they are returned in ids.
+import "iter"
+
+// For says how a message is delivered to the session of sub, which is an element of r.Subs. union combines the
+// subscriptions that apply, and is nil if the session does not get the message. If they have several identifiers, the
+// session gets one copy for each element of copies. Otherwise copies is nil, and it gets one copy for union.
 //
 // The parameter own is true if the session published the message itself. Subscriptions with No Local are then ignored.
 // [MQTT-3.8.3-3]
-func (r *Result[T]) For(sub *Sub[T], own bool) (_ *Sub[T], ids []uint32) {
-	if own {
-		if sub.Opts&NoLocal != 0 {
-			return nil, nil
-		}
-		if o, ok := r.Own[sub.To]; ok {
-			return new(o.Sub), o.IDs
-		}
+func (r *Result[T]) For(sub *Sub[T], own bool) (union *Sub[T], copies []Sub[T]) {
+	if own && sub.isNoLocal() {
+		return nil, nil
 	}
-	if r.More == nil {
+	if r.Overlaps == nil {
 		return sub, nil
 	}
-	return sub, r.More[sub.To]
+	switch o := r.Overlaps[sub.To]; {
+	case o == nil:
+		return sub, nil
+	case own:
+		return o.own.union, o.own.copies
+	default:
+		return o.all.union, o.all.copies
+	}
 }
 
-// SameList reports whether r and o share the same non-empty Subs slice, and neither has entries in Groups, More or Own.
+// Copies yields one subscription for each copy of a message that a session gets. The parameters are those of For.
+func (r *Result[T]) Copies(sub *Sub[T], own bool) iter.Seq[*Sub[T]] {
+	return func(yield func(*Sub[T]) bool) {
+		union, copies := r.For(sub, own)
+		if union != nil && copies == nil {
+			yield(union)
+		}
+		for i := range copies {
+			if !yield(&copies[i]) {
+				return
+			}
+		}
+	}
+}
+
+// SameList reports whether r and o share the same non-empty Subs slice, and neither has Groups or Overlaps.
 func (r *Result[T]) SameList(o *Result[T]) bool {
 	return len(r.Subs) == len(o.Subs) && len(r.Subs) > 0 && &r.Subs[0] == &o.Subs[0] &&
-		len(r.Groups)+len(r.More)+len(r.Own)+len(o.Groups)+len(o.More)+len(o.Own) == 0
+		len(r.Groups)+len(r.Overlaps)+len(o.Groups)+len(o.Overlaps) == 0
 }
 
 // Sends converts the QoS and RETAIN flag of a published message to the values with which the subscriber receives it.

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"slices"
 	"testing"
 	"unsafe"
 
@@ -103,33 +104,22 @@ func TestMerge(t *testing.T) {
 	if len(e.Subs) != 3 || len(e.Groups) != 2 || e.Durable != 1 {
 		t.Fatalf("got %d subs, %d groups, %d durable", len(e.Subs), len(e.Groups), e.Durable)
 	}
+	type copies = []Sub[*sess]
+	want := map[*sess]struct{ all, own copies }{
+		a: {copies{{a, 7, 0, NoLocal}, {a, 8, 2, NoLocal | RetainAsPublished}, {a, 9, 1, Durable}}, copies{{a, 9, 1, Durable}}},
+		b: {copies{{b, 5, 1, NoLocal}}, nil},
+		c: {copies{{c, 1, 2, 0}, {c, 2, 1, 0}, {c, 3, 0, NoLocal}}, copies{{c, 1, 2, 0}, {c, 2, 1, 0}}},
+	}
 	for _, s := range e.Subs {
-		switch s.To {
-		case a:
-			if s.QoS != 2 || s.Opts != RetainAsPublished|Durable {
-				t.Errorf("a: got %+v, want QoS 2 with RetainAsPublished and Durable", s)
-			}
-			if got := ids(s, e.More[a]); fmt.Sprint(got) != "[7 8 9 9]" {
-				t.Errorf("a: got identifiers %v, want [7 8 9 9]", got)
-			}
-			if o := e.Own[a]; o.Sub.QoS != 1 || o.Sub.Opts&NoLocal != 0 || fmt.Sprint(ids(o.Sub, o.IDs)) != "[9 9]" {
-				t.Errorf("a's own messages: %+v", o)
-			}
-		case c:
-			if s.QoS != 2 || s.Opts != 0 || fmt.Sprint(ids(s, e.More[c])) != "[1 2 3]" {
-				t.Errorf("c: got %+v with identifiers %v, want QoS 2, no options and [1 2 3]", s, e.More[c])
-			}
-			if o := e.Own[c]; o.Sub.QoS != 2 || fmt.Sprint(ids(o.Sub, o.IDs)) != "[1 2]" {
-				t.Errorf("c's own messages: %+v", o)
-			}
-		case b:
-			if s.QoS != 1 || s.Opts != NoLocal || s.ID != 5 || e.More[b] != nil {
-				t.Errorf("b: got %+v with identifiers %v, want QoS 1, NoLocal and only identifier 5", s, e.More[b])
-			}
-			if _, mixed := e.Own[b]; mixed {
-				t.Error("b has something of its own")
-			}
+		if got := copiesOf(e, s, false); !slices.Equal(got, want[s.To].all) {
+			t.Errorf("session %d: got %+v, want %+v", s.To.n, got, want[s.To].all)
 		}
+		if got := copiesOf(e, s, true); !slices.Equal(got, want[s.To].own) {
+			t.Errorf("session %d, own message: got %+v, want %+v", s.To.n, got, want[s.To].own)
+		}
+	}
+	if got := fmt.Sprint(e.Overlaps[a].IDs(false), e.Overlaps[a].IDs(true)); got != "[7 8 9 9] [9 9]" {
+		t.Errorf("got the identifiers %s, want [7 8 9 9] [9 9]", got)
 	}
 }
 

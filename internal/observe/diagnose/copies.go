@@ -237,15 +237,25 @@ func (x *inquiry) sentAgain() {
 }
 
 // separateFilters returns the subscriber's filters that each cause a separate delivery of a message on the named topic.
-// These are all matching shared subscriptions and the first matching ordinary subscription. The filters are quoted for
-// display.
+// These are all matching shared subscriptions, and one ordinary subscription for each identifier. The filters are
+// quoted for display.
 func (x *inquiry) separateFilters(name string) (all []string) {
-	plain := false
+	var unnamed []string
+	ids := map[uint32]bool{}
 	for _, s := range x.subs.Matching {
-		if topic.Match(withoutShare(s.Filter), name) && (isShared(s) || !plain) {
+		switch {
+		case !topic.Match(withoutShare(s.Filter), name):
+		case isShared(s):
 			all = append(all, quote(s.Filter))
-			plain = plain || !isShared(s)
+		case s.ID == 0:
+			unnamed = append(unnamed, quote(s.Filter))
+		case !ids[s.ID]:
+			ids[s.ID] = true
+			all = append(all, quote(s.Filter))
 		}
+	}
+	if len(ids) == 0 && len(unnamed) > 0 {
+		all = append(all, unnamed[0])
 	}
 	return all
 }
@@ -254,7 +264,7 @@ func (x *inquiry) severalSubscriptions() {
 	if all := x.separateFilters(x.lastMessage().Topic); len(x.messages) > 0 && len(all) > 1 {
 		x.Add(remark, DeliveryReason{
 			Reason: "several subscriptions", Count: len(all), Hint: "keep only one of these subscriptions",
-			Text: fmt.Sprintf("a message is delivered up to %s, because each shared subscription gets its own copy: %s",
+			Text: fmt.Sprintf("a message is delivered up to %s, because each of these subscriptions gets its own copy: %s",
 				times(len(all)), strings.Join(all, " and ")),
 		})
 	}

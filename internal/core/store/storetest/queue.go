@@ -86,11 +86,9 @@ func testTakeover(k *kit) {
 
 func testDelivery(k *kit) {
 	a := k.session("a")
-	ids := []uint32{3, 4}
 	want := []store.Target{
 		{To: a.s, QoS: 1},
 		{To: a.s, QoS: 2, SubID: 7, Flags: store.Retain},
-		{To: a.s, QoS: 1, SubIDs: &ids},
 		{To: a.s, QoS: 1, SubID: 5, Flags: store.Shared},
 		{To: a.s, QoS: 0},
 	}
@@ -108,8 +106,6 @@ func testDelivery(k *kit) {
 			k.Errorf("delivery %d is %v, want topic t/%d and payload p%d", i, d.Msg, i, i)
 		case d.QoS != w.QoS || d.SubID != w.SubID || d.Flags != w.Flags:
 			k.Errorf("delivery %d: %+v, want %+v", i, d, w)
-		case (d.SubIDs == nil) != (w.SubIDs == nil) || (d.SubIDs != nil && !slices.Equal(*d.SubIDs, *w.SubIDs)):
-			k.Errorf("delivery %d: identifiers %v, want %v", i, d.SubIDs, w.SubIDs)
 		case i > 0 && d.LSN <= got[i-1].LSN:
 			k.Errorf("delivery %d has number %d after %d", i, d.LSN, got[i-1].LSN)
 		}
