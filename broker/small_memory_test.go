@@ -184,6 +184,26 @@ func TestRetainedLimitThatIsSetWins(t *testing.T) {
 	})
 }
 
+func TestSmallUpdatesHaveAMarginAboveTheRetainedLimit(t *testing.T) {
+	const limit, small = 40_000, 4096 - len("a") // the margin is 5,000 bytes
+	eachSite(t, []int{0, 1, 3}, func(t *testing.T, x *site) {
+		x.o.Retain.MaxBytes = limit
+		x.start()
+		for _, name := range []string{"a", "b", "c"} {
+			x.retain(name, 1)
+		}
+		x.retain("z", limit-7)
+		x.retain("a", small)
+		x.expectRetained("after a small update", 4, 0)
+		x.retain("n", 1)
+		x.expectRetained("after a new topic", 4, 1)
+		x.retain("b", 2000)
+		x.expectRetained("beyond the margin", 3, 2)
+		x.retain("a", small+1)
+		x.expectRetained("after a large update", 2, 3)
+	})
+}
+
 func TestNodesWithDifferentMemoryRetainTheSame(t *testing.T) {
 	eachSite(t, []int{3}, func(t *testing.T, x *site) {
 		x.o.memoryInUse = func() int64 { return 0 }

@@ -161,6 +161,9 @@ func (st *state) settlesDrops() bool { return st.format >= format14 }
 // combinedCopy.
 func (st *state) sendsCopyPerID() bool { return st.format >= format15 }
 
+// hasRetainedMargin reports whether small updates may exceed the limit on retained bytes.
+func (st *state) hasRetainedMargin() bool { return st.format >= format15 }
+
 // What only older formats do.
 
 // isUsedInFormat1 reports whether the state has format 1, which stores no stage, and nodes have already used it.

@@ -68,6 +68,7 @@ func (w *recorder) run(previous, newest uint8) {
 	w.randomBlocks(400)
 	w.endAllSessions()
 	w.retainProperties()
+	w.growRetained()
 	w.leaveGaps()
 	w.leaveGroup()
 	w.expireMany()
@@ -211,6 +212,13 @@ func (w *recorder) retainProperties() {
 	for _, name := range []string{"a", "a", "b", "c"} {
 		m := packet.Message{Topic: name, Payload: []byte("x"), Correlation: make([]byte, 1000), Retain: true}
 		w.add("n1", 1, record{kind: kindPublish, msg: publishOf(m)})
+	}
+}
+
+// growRetained takes the message that retainProperties has left into the margin above the limit, and then beyond it.
+func (w *recorder) growRetained() {
+	for _, size := range []int{1600, 1700} {
+		w.add("n1", 1, record{kind: kindPublish, msg: publishOf(packet.Message{Topic: "a", Payload: make([]byte, size), Retain: true})})
 	}
 }
 

@@ -148,3 +148,22 @@ func TestPropertiesCountAsRetainedBytesFromFormat11(t *testing.T) {
 		}
 	}
 }
+
+func TestRetainedUpdatesHaveAMarginFromFormat15(t *testing.T) {
+	for written, want := range map[uint8]int{format14: 0, format15: 1} {
+		r := newReplica("a")
+		apply := func(x record) {
+			h := r.next("a", 1)
+			h.format = written
+			r.apply(h, encodeRecords(x))
+		}
+		apply(record{kind: kindImposeRules, rules: &store.Rules{MaxRetainedBytes: 100}})
+		for _, size := range []int{99, 105} {
+			apply(record{kind: kindPublish, msg: publishOf(packet.Message{Topic: "a", Payload: make([]byte, size), Retain: true})})
+			r.restart(t)
+		}
+		if len(r.retained) != want {
+			t.Errorf("format %d retains %d messages, want %d", written, len(r.retained), want)
+		}
+	}
+}

@@ -129,6 +129,7 @@ func (st *state) retain(m *message) (fits bool) {
 		return true
 	}
 	st.retainedIndex.IgnoresProperties = !st.countsRetainedProperties()
+	st.retainedIndex.LacksMargin = !st.hasRetainedMargin()
 	if stored, _ := st.retainedIndex.SetRetained(m.publish); !stored {
 		st.reportDrop(nil, m.publish, store.RetainedFull)
 		st.removeRetained(name)

@@ -36,6 +36,8 @@ func (r Rules) NearlyFullOfRetained(s Stats) bool {
 type RetainedMessages struct {
 	// IgnoresProperties leaves the properties out of the limit on bytes, as the older formats of a cluster do.
 	IgnoresProperties bool
+	// LacksMargin gives small updates no margin above the limit on bytes, as the older formats of a cluster do.
+	LacksMargin bool
 
 	maxMessages int
 	maxBytes    int64
@@ -116,7 +118,7 @@ func (r *RetainedMessages) SetRetained(m *packet.Publish) (stored, removed bool)
 		growth -= r.limitedSize(old)
 	}
 	tooMany := r.maxMessages > 0 && !replaces && r.messages.Len() >= r.maxMessages
-	tooLarge := r.maxBytes > 0 && growth > 0 && r.limitedBytes()+growth > r.maxBytes
+	tooLarge := r.maxBytes > 0 && growth > 0 && r.limitedBytes()+growth > r.maxBytes+r.marginFor(m, replaces)
 	if tooMany || tooLarge {
 		return false, r.removeOrdinary(topic) || removed
 	}
@@ -126,6 +128,15 @@ func (r *RetainedMessages) SetRetained(m *packet.Publish) (stored, removed bool)
 	}
 	r.count(m, +1)
 	return true, false
+}
+
+// marginFor returns by how many bytes m may exceed the limit. A device's state must outlast a flood of new topics, so a
+// small update has a margin that new topics cannot take. The margin is bounded, because the messages are in memory.
+func (r *RetainedMessages) marginFor(m *packet.Publish, replaces bool) int64 {
+	if r.LacksMargin || !replaces || WholeSize(m) > smallRetained {
+		return 0
+	}
+	return r.maxBytes / 8
 }
 
 // limitedSize returns the size of a message as it counts towards the limit.

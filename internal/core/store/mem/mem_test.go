@@ -67,8 +67,8 @@ func TestRetainedLimits(t *testing.T) {
 		step{"a", 5, false, 2, 8}, step{"b", 0, false, 1, 6}, step{"c", 1, false, 2, 8})
 	f(Options{MaxRetainedBytes: 10},
 		step{"a", 4, false, 1, 5}, step{"b", 4, false, 2, 10}, step{"c", 1, true, 2, 10},
-		step{"b", 3, false, 2, 9}, step{"b", 4, false, 2, 10}, step{"b", 5, true, 1, 5},
-		step{"b", 9, true, 1, 5}, step{"a", 9, false, 1, 10})
+		step{"b", 3, false, 2, 9}, step{"b", 4, false, 2, 10}, step{"b", 5, false, 2, 11}, step{"b", 6, true, 1, 5},
+		step{"b", 5, true, 1, 5}, step{"a", 9, false, 1, 10})
 	f(Options{NoRetain: true}, step{"a", 4, false, 0, 0})
 }
 
