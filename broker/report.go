@@ -156,7 +156,6 @@ func (c *conn) reportSubscribed(w *worker, filter string, granted packet.QoS, fr
 	if fresh {
 		e.Kind = event.Subscribed
 	}
-	logPrefix(c, filter)
 	w.emit(e)
 }
 
@@ -175,6 +174,7 @@ func (c *conn) reportRefusedFilters(w *worker, p *packet.Subscribe, codes []pack
 	first := 0
 	for i, code := range codes {
 		if code.Failed() && code != packet.NotAuthorized {
+			logPrefix(c, p.Filters[i].Filter)
 			c.reportFilter(w, event.FilterRefused, p.Filters[i].Filter, code, "")
 			refused++
 			if refused == 1 {

@@ -29,8 +29,8 @@ func (c *conn) logConnection(w *worker, e *event.Event) {
 // each prefix once per connection.
 func logPrefix[T string | []byte](c *conn, name T) {
 	if p, ok := dialect.PrefixOf(name); ok && c.s.firstOnConnection(markFirstPrefix<<p) {
-		c.b.log.Warn("prefix of EMQX has no effect", "client", c.s.ClientID(), "address", c.io.RemoteAddr(), "topic", string(name),
-			"why", p.String()+" is an ordinary level here", "hint", p.Advice())
+		c.b.log.Warn("prefix of EMQX is not supported", "client", c.s.ClientID(), "address", c.io.RemoteAddr(), "topic", string(name),
+			"hint", p.Advice())
 	}
 }
 

@@ -111,6 +111,9 @@ func (c *conn) checkFilters(w *worker, x *begunSubscribe) error {
 		}
 		f := &x.packet.Filters[x.checked]
 		code, access := c.maySubscribe(w, f, x.newFilters)
+		if !code.Failed() && c.refusesPrefix(f.Filter) {
+			code = packet.TopicFilterInvalid
+		}
 		x.codes[x.checked] = code
 		switch {
 		case access.decision == Later:

@@ -31,6 +31,13 @@ func (e *Engine) Recipients(m *packet.Publish) (all []store.Recipient) {
 	return all
 }
 
+// HasSubscription implements store.Cluster.
+func (e *Engine) HasSubscription(topic []byte) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return len(e.state.Load().matches.Find(topic).Subs) > 0
+}
+
 // nextMember returns the member of g that would get m, or nil. It does not advance the group's turn.
 func (st *state) nextMember(g *group, m *packet.Publish, forbidden []uint64) *session {
 	turn := g.turn

@@ -1,5 +1,5 @@
-// Package dialect recognizes the topic prefixes with which EMQX extends MQTT. Myelin treats them as ordinary topic
-// levels, so the log and `myelin ctl why` suggest alternatives.
+// Package dialect recognizes the topic prefixes with which EMQX extends MQTT. Myelin refuses them, and the log and
+// `myelin ctl why` suggest alternatives.
 package dialect
 
 import "strings"

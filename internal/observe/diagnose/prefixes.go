@@ -58,7 +58,7 @@ func (x *inquiry) prefixes() {
 	r.Reason = "prefix of EMQX"
 	r.Hint = p.Advice()
 	r.leads = v == No
-	r.Text += fmt.Sprintf(", but %s is special only in EMQX and is an ordinary level here", p)
+	r.Text += fmt.Sprintf(", but only EMQX supports the prefix %s", p)
 	x.Add(v, r)
 }
 

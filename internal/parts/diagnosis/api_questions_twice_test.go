@@ -204,7 +204,10 @@ func TestWhyOfAClientThatIsBack(t *testing.T) {
 // TestWhyOfPrefixes checks the advice for the prefixes of EMQX.
 func TestWhyOfPrefixes(t *testing.T) {
 	t.Parallel()
-	const onlyA = "user u\ntopic readwrite a"
+	const (
+		onlyA   = "user u\ntopic readwrite a"
+		refused = "subscription refused, prefix of EMQX, no subscription"
+	)
 	using := func(filter, name string) func(*stage) {
 		return func(s *stage) {
 			s.connect(userHello("sub", "u")).subscribe(filter, 0)
@@ -212,18 +215,19 @@ func TestWhyOfPrefixes(t *testing.T) {
 		}
 	}
 	checkAnswers(t, []wholeAnswer{
-		{name: "queue", play: using("$queue/a", "a"), reasons: "prefix of EMQX, no subscription", fact: `\$share/GROUP`},
-		{name: "named queue", play: using("$queue/jobs/a", "a"), reasons: "prefix of EMQX, no subscription"},
-		{name: "old queue", play: using("$q/a", "a"), reasons: "prefix of EMQX, no subscription", fact: `\$share/GROUP`},
-		{name: "stream", play: using("$stream/log/a", "a"), reasons: "prefix of EMQX, no subscription", fact: `history`},
-		{name: "old stream", play: using("$s/0/a", "a"), reasons: "prefix of EMQX, no subscription", fact: `history`},
-		{name: "exclusive", play: using("$exclusive/+", "a"), reasons: "prefix of EMQX, no subscription", fact: `only one`},
-		{name: "denied filter", rules: onlyA, play: using("$queue/a", "a"),
-			reasons: "subscription refused, prefix of EMQX, no subscription"},
-		{name: "another filter", play: using("$queue/b/c", "a"), reasons: "no subscription"},
+		{name: "queue", play: using("$queue/a", "a"), reasons: refused, fact: `\$share/GROUP`},
+		{name: "named queue", play: using("$queue/jobs/a", "a"), reasons: refused},
+		{name: "old queue", play: using("$q/a", "a"), reasons: refused, fact: `\$share/GROUP`},
+		{name: "stream", play: using("$stream/log/a", "a"), reasons: refused, fact: `history`},
+		{name: "old stream", play: using("$s/0/a", "a"), reasons: refused, fact: `history`},
+		{name: "exclusive", play: using("$exclusive/+", "a"), reasons: refused, fact: `only one`},
+		{name: "denied filter", rules: onlyA, play: using("$queue/a", "a"), reasons: refused},
+		{name: "another filter", play: using("$queue/b/c", "a"), reasons: "subscription refused, no subscription"},
 		{name: "delayed", play: using("a", "$delayed/5/a"), reasons: "prefix of EMQX", fact: `^Messages are not.*pub publishes.*timer`},
 		{name: "denied message", rules: onlyA, play: using("a", "$delayed/5/a"), reasons: "prefix of EMQX"},
-		{name: "events", topic: "$events/#", play: using("$events/#", "a"), reasons: "prefix of EMQX", fact: `\$SYS/clients/`},
-		{name: "ordinary use", topic: "$queue/a", play: using("$queue/a", "$queue/a"), reasons: "delivered, prefix of EMQX, subscribed"},
+		{name: "events", topic: "$events/#", play: using("$events/#", "a"),
+			reasons: "subscription refused, prefix of EMQX", fact: `\$SYS/clients/`},
+		{name: "own timer", topic: "$delayed/5/a", play: using("$delayed/#", "$delayed/5/a"),
+			reasons: "delivered, prefix of EMQX, subscribed"},
 	})
 }
