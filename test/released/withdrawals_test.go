@@ -22,7 +22,8 @@ const (
 	quota = 4
 )
 
-// TestWithdrawalsOfBroker opens a broker with withdrawn messages, a queue at its quota, a removed device and activity.jsonl.
+// TestWithdrawalsOfBroker opens a broker with withdrawn messages, a queue at its quota, a removed device and
+// activity.jsonl.
 func TestWithdrawalsOfBroker(t *testing.T) {
 	forReleasesFrom(t, "531cb34d", "broker-withdrawals", writeBrokerWithdrawals, checkBrokerWithdrawals)
 }
@@ -51,8 +52,8 @@ func checkBrokerWithdrawals(s *site) {
 	checkWithdrawals(b, b.visit("from"))
 }
 
-// TestWithdrawalsOfCluster opens three nodes with withdrawn messages, queues at their quota and a removed device, which need
-// format 14. The second node has the late round only in the log.
+// TestWithdrawalsOfCluster opens three nodes with withdrawn messages, queues at their quota and a removed device, which
+// need format 14. The second node has the late round only in the log.
 func TestWithdrawalsOfCluster(t *testing.T) {
 	need.Long(t)
 	forReleasesFrom(t, "531cb34d", "cluster-withdrawals", writeClusterWithdrawals, checkClusterWithdrawals)
@@ -108,8 +109,8 @@ func setpoints(round string) []packet.Message { return numbered(round+"/freezer"
 
 func rightCommands(round string) []packet.Message { return numbered(round+"/valve/right", 1, 6) }
 
-// writeWithdrawals leaves a queue that has lost messages to its quota, and a queue from whose start, middle and end messages
-// were withdrawn. It also removes a device that has a retained message.
+// writeWithdrawals leaves a queue that has lost messages to its quota, and a queue from whose start, middle and end
+// messages were withdrawn. It also removes a device that has a retained message.
 func writeWithdrawals(b *server, from conn, round string) {
 	b.connect(freezerLogin(round)).marked().subscribe(round+"/freezer", 1, 0).leave(0)
 	from.publish(setpoints(round)...)
