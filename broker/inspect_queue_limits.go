@@ -1,29 +1,64 @@
 package broker
 
 import (
+	"math"
 	"slices"
 	"strconv"
 	"strings"
 
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-func (p forProgram) QueueLimitsOf(clientID string) (all []sess.NamedLimit) {
-	b := p.b
+func (p forProgram) QueueLimitsOf(clientID string) []sess.NamedLimit {
+	return p.b.queueLimitsAt(clientID, p.b.queueLevel(clientID))
+}
+
+// queueLimitsAt returns the limits of a client's queue when it is at the given level.
+func (b *Broker) queueLimitsAt(clientID string, level store.QueueLevel) (all []sess.NamedLimit) {
 	own, who := b.directory.queueQuota(clientID)
 	limits := b.shape.rules().Queue.With(own)
-	add := func(name, key string, limit int, field func(sess.Quota) int) {
-		x := sess.NamedLimit{Name: name, Limit: limit}
+	if !sess.UsesBurstRoom(clientID) {
+		limits.Growth = sess.Growth{}
+	}
+	// The capacity is lower than a default if another limit comes first.
+	if level.Messages > 0 && limits.Growth.Messages {
+		limits.Messages = max(limits.Messages, int(min(level.Capacity, math.MaxInt)))
+	}
+	if level.Messages > 0 && limits.Growth.Bytes {
+		further := (level.Capacity - int64(level.Messages)) * int64(level.Bytes/level.Messages)
+		limits.Bytes = max(limits.Bytes, int(min(int64(level.Bytes)+further, math.MaxInt)))
+	}
+	add := func(x sess.NamedLimit, key string, field func(sess.Quota) int) {
 		if field(own) > 0 {
-			x.Quota = b.options().quotaSetting(who, key, func(q *Quota) bool { return field(q.queue()) == limit })
+			x.Quota = b.options().quotaSetting(who, key, func(q *Quota) bool { return field(q.queue()) == x.Limit })
 		}
-		if limit > 0 {
+		if x.Limit > 0 {
 			all = append(all, x)
 		}
 	}
-	add("queue.max_messages", "max_queued_messages", limits.Messages, func(q sess.Quota) int { return q.Messages })
-	add("queue.max_bytes", "max_queued_bytes", limits.Bytes, func(q sess.Quota) int { return q.Bytes })
+	messages := sess.NamedLimit{Name: "queue.max_messages", Limit: limits.Messages, Grows: limits.Growth.Messages}
+	add(messages, "max_queued_messages", func(q sess.Quota) int { return q.Messages })
+	bytes := sess.NamedLimit{Name: "queue.max_bytes", Limit: limits.Bytes, Grows: limits.Growth.Bytes}
+	add(bytes, "max_queued_bytes", func(q sess.Quota) int { return q.Bytes })
 	return all
+}
+
+// queueLevel returns how full a client's queue is, in the store or else in memory.
+func (b *Broker) queueLevel(clientID string) (level store.QueueLevel) {
+	if b.optional.gauge != nil {
+		level = b.optional.gauge.LevelOf(clientID)
+	}
+	s := b.registry.lookup(clientID)
+	if level.Messages > 0 || s == nil {
+		return level
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.liveState == nil || s.durable() || s.out.Send.Queued() == 0 {
+		return level
+	}
+	return store.QueueLevel{Messages: s.out.Send.Queued(), Bytes: s.out.Send.QueueBytes, Capacity: b.memoryQueues.capacity(b.options(), s)}
 }
 
 func (p forProgram) QueueQuota(clientID string) string {
@@ -31,7 +66,7 @@ func (p forProgram) QueueQuota(clientID string) string {
 		return ""
 	}
 	var settings []string
-	for _, x := range p.QueueLimitsOf(clientID) {
+	for _, x := range p.b.queueLimitsAt(clientID, store.QueueLevel{}) {
 		if x.Quota != "" {
 			settings = append(settings, x.Quota+" is "+strconv.Itoa(x.Limit))
 		}

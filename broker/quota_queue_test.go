@@ -1,7 +1,9 @@
 package broker
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -40,7 +42,7 @@ func TestQueueQuotaOfAnOfflineClient(t *testing.T) {
 				ClientID: role, Username: "u", HasUsername: true, Password: []byte(role), HasPassword: true, SessionExpiry: neverExpires,
 			}))
 		}
-		general := sess.NamedLimit{Limit: DefaultQueueMessages}
+		general := sess.NamedLimit{Limit: DefaultQueueMessages, Grows: true}
 		expect("at first", "backend", general)
 
 		x.o.Quotas = []Quota{{Roles: []string{"backend"}, MaxQueuedMessages: 50_000}}
@@ -66,4 +68,23 @@ func TestQueueQuotaOfAnOfflineClient(t *testing.T) {
 		x.reload()
 		expect("removed", "backend", general)
 	})
+}
+
+func TestQueueLimitsFollowTheMachine(t *testing.T) {
+	t.Parallel()
+	for _, expiry := range []uint32{0, 100} {
+		t.Run(fmt.Sprint("expiry ", expiry), func(t *testing.T) {
+			eachSite(t, []int{0, 1, 3}, func(t *testing.T, x *site) {
+				x.start()
+				p := x.connect(0, packet.Connect{ClientID: "backend", SessionExpiry: expiry, ReceiveMax: 1})
+				p.subscribe("#", 1)
+				name := strings.Repeat("t", 500)
+				x.publishAll(1, name, name, name)
+				got := privileged.Of(x.nodes[0].Broker).QueueLimitsOf("backend")
+				if len(got) != 2 || !got[0].Grows || got[0].Limit <= DefaultQueueMessages || got[1].Limit < 1000*min(got[0].Limit, 1<<20) {
+					t.Errorf("got %+v, want room for more than %d messages of 1,000 bytes", got, DefaultQueueMessages)
+				}
+			})
+		})
+	}
 }

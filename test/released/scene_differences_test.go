@@ -16,7 +16,13 @@ type difference struct {
 	changes []string // as TestScene reports them; … stands for any text
 }
 
-var intendedDifferences = []difference{}
+var intendedDifferences = []difference{
+	{
+		reason:  "client show printed a limit of 10,000 beside millions of queued messages",
+		guide:   "now estimates what a growing queue can hold",
+		changes: []string{"client show tablet: [tablet].limits[queue.max_…].limit was …"},
+	},
+}
 
 // newSetting is a change that needs no reason, like a new field.
 const newSetting = "broker config: […] was nothing, is a row"

@@ -200,6 +200,20 @@ func (st *state) appendNearlyFull(levels []store.QueueLevel, sessions []*session
 	return levels
 }
 
+// LevelOf implements store.Gauge.
+func (e *Engine) LevelOf(clientID string) store.QueueLevel {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	st := e.state.Load()
+	s := st.sessions[clientID]
+	if s == nil {
+		return store.QueueLevel{}
+	}
+	var room sess.Offer
+	st.describeRoom(&room)
+	return st.levelOf(s, room)
+}
+
 // Level implements store.Bounded.
 func (h *handle) Level() store.QueueLevel {
 	h.e.mu.Lock()

@@ -34,6 +34,7 @@ type QueueLevel struct {
 	ClientID  string
 	Connected bool
 	Messages  int
+	Bytes     int
 	Capacity  int64 // see session.Limits.Capacity; 0 for an empty queue
 }
 
@@ -41,6 +42,8 @@ type QueueLevel struct {
 type Gauge interface {
 	// NearlyFull returns the queues that are nearly full; see session.NearlyFull. It visits every session.
 	NearlyFull() []QueueLevel
+	// LevelOf returns the level of a client's queue, or the zero value if it has no stored session.
+	LevelOf(clientID string) QueueLevel
 }
 
 // Bounded is implemented by a Session that knows how full its queue is.
@@ -51,7 +54,7 @@ type Bounded interface {
 // LevelOf returns the level of a queue. For the arguments, see session.Limits.Capacity.
 func LevelOf(clientID string, l *session.Limits, q session.Queue, o session.Offer, all session.Amount) QueueLevel {
 	level := QueueLevel{ClientID: clientID, Connected: !o.Absent}
-	level.Messages, _ = q.Fill()
+	level.Messages, level.Bytes = q.Fill()
 	if level.Messages > 0 {
 		level.Capacity = l.Capacity(q, o, all)
 	}

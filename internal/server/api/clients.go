@@ -148,6 +148,7 @@ type Unacknowledged struct {
 type ClientLimit struct {
 	Name  string `json:"name" doc:"Name of the setting. Sizes are in bytes, times in seconds."`
 	Limit int64  `json:"limit"`
+	Grows bool   `json:"grows,omitempty" doc:"The queue grows with the free memory and disk space. The limit is an estimate for messages as large as the queued ones. For an empty queue, it is the default."`
 	SetBy string `json:"set_by,omitempty" doc:"The quota setting that this queue limit comes from. Omitted if the general setting applies."`
 }
 
@@ -204,7 +205,7 @@ func client(ctx context.Context, s *Server, in *clientIn) (ClientDetail, error) 
 		Ends:    endsOf(ctx, s.o.Broker, in.ID, 20),
 	}
 	for _, l := range privileged.Of(s.o.Broker).QueueLimitsOf(in.ID) {
-		d.Limits = append(d.Limits, ClientLimit{Name: l.Name, Limit: int64(l.Limit), SetBy: l.Quota})
+		d.Limits = append(d.Limits, ClientLimit{Name: l.Name, Limit: int64(l.Limit), Grows: l.Grows, SetBy: l.Quota})
 	}
 	for _, l := range s.o.Broker.LimitsOf(in.ID) {
 		d.Limits = append(d.Limits, ClientLimit{Name: l.Name, Limit: l.Limit})

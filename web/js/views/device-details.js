@@ -85,20 +85,25 @@ const trouble = (it) =>
   )
 
 /**
- * Returns the named limit of a client, or undefined if there is none or a burst has exceeded it.
+ * Returns the named limit of a client, or undefined if there is none or it is unknown.
  * @param {Client} it @param {string} setting @param {number} used
  */
 function limitOf(it, setting, used) {
   const found = it.limits.find(({ name }) => name === setting)
-  return found && (found.set_by || used <= found.limit) ? found.limit : undefined
+  const isUnknown = found?.grows && (used === 0 || used > found.limit)
+  return isUnknown ? undefined : found
 }
+
+/** @param {Client['limits'][number]} limit @param {(n: number) => string} format */
+const ofLimit = (limit, format) => `of ${limit.grows ? 'about ' : ''}${format(limit.limit)}`
 
 /** @param {Client} it @param {Traffic} traffic @param {Page} page */
 function charts(it, traffic, page) {
   const from = new Date(traffic.from).getTime()
   const at = traffic.seconds.map((seconds) => from + seconds * 1000)
   const to = Math.max(at.at(-1) ?? from, from + shortest)
-  const limit = limitOf(it, 'queue.max_messages', it.queued)
+  const most = limitOf(it, 'queue.max_messages', it.queued)
+  const limit = most?.limit
   /** @param {string} label @param {string} now @param {string | false | undefined} total @param {number[]} values @param {object} [more] */
   const chart = (label, now, total, values, more) =>
     h(
@@ -140,7 +145,7 @@ function charts(it, traffic, page) {
         traffic.out,
       ),
     ],
-    chart('Waiting', count(it.queued), limit !== undefined && `of ${count(limit)} at most`, traffic.queued, {
+    chart('Waiting', count(it.queued), most && ofLimit(most, count), traffic.queued, {
       format: brief,
       limit,
       color: limit !== undefined && it.queued >= limit ? 'fail' : 'data',
@@ -201,9 +206,17 @@ function uses(it) {
         'div',
         { key: what },
         h('dt', what),
-        h('dd', most === undefined ? format(used) : `${format(used)} of ${format(most)}`),
-        most !== undefined &&
-          h('dd', h('meter', { class: used >= most ? 'fail' : '', max: most, value: used, ariaLabel: what })),
+        h('dd', most ? `${format(used)} ${ofLimit(most, format)}` : format(used)),
+        most &&
+          h(
+            'dd',
+            h('meter', {
+              class: used >= most.limit ? 'fail' : '',
+              max: most.limit,
+              value: used,
+              ariaLabel: what,
+            }),
+          ),
         quota && h('dd', h('small.soft.name', `Set by ${name(quota, 200)}`)),
       )
     }),

@@ -73,6 +73,16 @@ func (e *Engine) NearlyFull() (levels []store.QueueLevel) {
 	return levels
 }
 
+// LevelOf implements store.Gauge. It takes the lock itself.
+func (e *Engine) LevelOf(clientID string) store.QueueLevel {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if q := e.sessions.Get(clientID); q != nil {
+		return q.level()
+	}
+	return store.QueueLevel{}
+}
+
 // Level implements store.Bounded.
 func (q *queue) Level() store.QueueLevel {
 	q.e.mu.Lock()

@@ -83,6 +83,14 @@ func (e *Engine) NearlyFull() (levels []store.QueueLevel) {
 	return levels
 }
 
+// LevelOf implements store.Gauge.
+func (e *Engine) LevelOf(clientID string) store.QueueLevel {
+	if q := e.queueOf(clientID); q != nil {
+		return q.Level()
+	}
+	return store.QueueLevel{}
+}
+
 // Level implements store.Bounded.
 func (q *queue) Level() store.QueueLevel {
 	all := session.Amount{Messages: q.e.queued.Load(), Bytes: q.e.wholeBytes()}
