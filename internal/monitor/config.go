@@ -173,6 +173,9 @@ type Options struct {
 // Read parses a configuration. The error is a fault.Faults that lists all errors with their line numbers. Only the
 // first YAML document in the text is used.
 func Read(name string, text []byte, o Options) (*Config, error) {
+	if faults := yamlfile.CheckFirstKey[sections](name, text); faults != nil {
+		return nil, faults
+	}
 	root, faults := yamlfile.Parse(name, text, MaxFile)
 	if root == nil && faults == nil {
 		faults = fault.Faults{{Where: name, What: "the file is empty", Hint: "add a `probes` list"}}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/readable"
+	"github.com/myelin-mqtt/myelin/internal/base/yamlfile"
 )
 
 // maxFile bounds the size of a file.
@@ -46,6 +47,9 @@ func Parse(name, format string, text []byte) (*Policy, fault.Faults) {
 			return nil, fault.Faults{{Where: name, What: err.Error()}}
 		}
 		return parseMosquitto(name, text)
+	}
+	if faults := yamlfile.CheckFirstKey[policyText](name, text); faults != nil {
+		return nil, faults
 	}
 	return parseYAML(name, text)
 }

@@ -34,8 +34,13 @@ func checkMemory(name string, values int, ceiling budget.Memory) fault.Faults {
 // Repeated returns a fault if reading n the given number of times would be too much work. That can happen when defaults
 // are applied to every item of a list.
 func Repeated(name string, n *yaml.Node, times int) fault.Faults {
-	if (weights{}).of(n) <= maxExpanded/max(times, 1) {
+	anchors := weights{}
+	if anchors.of(n) <= maxExpanded/max(times, 1) {
 		return nil
+	}
+	if len(anchors) == 0 && times <= 1 {
+		return at(name, n, fmt.Sprintf("this counts as more than %d values", maxExpanded),
+			"is it the right file? Long texts and mappings with thousands of keys count more")
 	}
 	return at(name, n, fmt.Sprintf("with all its repetitions, this has more than %d values", maxExpanded),
 		"an alias or a default counts at each use, and long texts and mappings with thousands of keys count more")

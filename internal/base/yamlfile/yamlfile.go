@@ -44,6 +44,9 @@ func parse(name string, text []byte, limit, valueLimit int, table string, ceilin
 		what := fmt.Sprintf("the file has more than %d values", valueLimit)
 		return nil, fault.Faults{{Where: name, What: what, Hint: "is it the right file?"}}
 	}
+	if faults := checkOutline(name, text, table != ""); faults != nil {
+		return nil, faults
+	}
 	if faults := checkMemory(name, nodes, ceiling); faults != nil {
 		return nil, faults
 	}
