@@ -128,7 +128,7 @@ func TestGuide(t *testing.T) {
 		{"tasmota", "tele/oven/SENSOR", `{"Time":"2026-01-01T01:00:00","ENERGY":{"Power":900}}`,
 			"mqtt,device=oven,topic=tele/oven/SENSOR ENERGY_Power=900 1767225600000000007\n# skips \"Time\": it is a text"},
 		{"zigbee", "zigbee2mqtt/hall/button", `{"action":"single","battery":90}`,
-			`mqtt,topic=zigbee2mqtt/hall/button action="single",battery=90 1767225600000000007`},
+			`mqtt,action=single,topic=zigbee2mqtt/hall/button battery=90 1767225600000000007`},
 		{"zigbee", "zigbee2mqtt/bridge/info", `{"permit_join":false}`, ""},
 		{"shelly", "shellies/plug/relay/0/power", `12.5`,
 			"mqtt,device=plug,topic=shellies/plug/relay/0/power value=12.5 1767225600000000007"},
