@@ -14,3 +14,16 @@ func (p forProgram) WatchLosses(f func(clientID string, why DropReason)) (stop f
 		}
 	}, event.Lost)
 }
+
+func (p forProgram) WatchUnretained(f func(why DropReason)) (stop func()) {
+	return p.b.events.Read(func(e event.Event) {
+		lacksSpace := e.Why == DropRetainFull || e.Why == DropDiskFull || e.Why == DropTooLarge
+		if lacksSpace && e.ClientID == "" && e.Message != nil && e.Message.Retain() {
+			f(e.Why)
+		}
+	}, event.Lost)
+}
+
+func (p forProgram) NearlyFullOfRetained() bool {
+	return p.b.shape.rules().NearlyFullOfRetained(p.b.store.Stats())
+}

@@ -40,3 +40,24 @@ func TestWatchLosses(t *testing.T) {
 		}
 	})
 }
+
+func TestWatchUnretained(t *testing.T) {
+	t.Parallel()
+	r := start(t, Options{SysInterval: -1, Retain: RetainOptions{MaxMessages: 1}})
+	lost := make(chan DropReason, 10)
+	stop := privileged.Of(r.Broker).WatchUnretained(func(why DropReason) { lost <- why })
+	defer stop()
+	retained := pub(packet.Message{Topic: "a", Retain: true}, 0)
+	r.recordDrop(nil, retained, DropExpired)
+	r.recordDrop(newSession("subscriber"), retained, DropDiskFull)
+	r.recordNotRetained(nil, retained)
+	for _, name := range []string{"a", "b"} {
+		_ = r.Publish(t.Context(), Message{Topic: name, Payload: []byte("1"), QoS: 1, Retain: true}) // the second is not retained
+	}
+	if got, want := []DropReason{<-lost, <-lost}, []DropReason{DropTooLarge, DropRetainFull}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+	if !privileged.Of(r.Broker).NearlyFullOfRetained() {
+		t.Error("the retained messages are at their limit, but not nearly full")
+	}
+}

@@ -63,10 +63,12 @@ type report struct {
 
 	mu        sync.Mutex
 	status    Status
-	streak    int       // rejections since the destination has last taken a message
-	moved     time.Time // when the destination last took a message
-	skipped   int       // see AlreadyWritten
-	lost      uint64    // messages that the broker had dropped at the last Status
+	streak    int               // rejections since the destination has last taken a message
+	moved     time.Time         // when the destination last took a message
+	skipped   int               // see AlreadyWritten
+	lost      map[string]uint64 // messages that the broker had dropped at the last Status, by reason
+	losses    map[string]Loss   // by reason
+	edited    time.Time         // see Losses.Edited
 	unwritten unwritten
 	suspicion fault.Fault // see Suspect
 	suspected time.Time
@@ -199,7 +201,7 @@ func (r *report) Retried() { r.update(func(s *Status) { s.Retries++ }) }
 func (r *report) Dropped(reason, topic string) {
 	r.update(func(s *Status) {
 		s.Drops[reason]++
-		s.DroppedAt = time.Now()
+		r.noteDrop(reason)
 	})
 	if r.due(reason, time.Minute) {
 		r.log.Warn("forward drops a message, and counts further ones", "why", reason, "topic", phrase.Shorten(topic, 200))
@@ -286,11 +288,13 @@ func (q *Queue) DroppedAt() (at time.Time) {
 
 // noticeDrops returns the broker's drops by reason, and sets Status.DroppedAt if there are new ones.
 func (q *Queue) noticeDrops() map[string]uint64 {
-	drops, lost := q.brokerDrops()
-	q.update(func(s *Status) {
-		if lost > q.lost {
-			q.lost = lost
-			s.DroppedAt = time.Now()
+	drops := q.brokerDrops()
+	q.update(func(*Status) {
+		for why, n := range drops {
+			if n > q.lost[why] && why != DropOffline { // or each brief outage of a leaf would raise an alert
+				q.lost[why] = n
+				q.noteDrop(why)
+			}
 		}
 	})
 	return drops
@@ -306,17 +310,13 @@ func (s *Status) stalls(moved time.Time) bool {
 	return working && !s.Holds && !s.Oldest.IsZero() && min(time.Since(moved), time.Since(s.Oldest), time.Since(s.Since)) > stallAfter
 }
 
-// brokerDrops returns how many queued or rejected messages the broker has dropped, by reason and in total. The total
-// omits a leaf's QoS 0 messages, or each brief outage would raise an alert.
-func (q *Queue) brokerDrops() (drops map[string]uint64, all uint64) {
-	drops = q.session.Drops()
+// brokerDrops returns how many queued or rejected messages the broker has dropped, by reason.
+func (q *Queue) brokerDrops() map[string]uint64 {
+	drops := q.session.Drops()
 	for _, n := range q.aside.Drops() {
 		drops[dropRejected] += n
 	}
-	for _, n := range drops {
-		all += n
-	}
-	return drops, all - drops[DropOffline]
+	return drops
 }
 
 // TraceDrop reports to any running message trace that the worker is dropping a queued message. The worker acknowledges

@@ -104,7 +104,8 @@ func (o *Options) open(spec Spec) (*Queue, error) {
 		Name: spec.Name, Kind: spec.Kind, Destination: spec.Destination, SessionID: id, State: Starting, Since: time.Now(),
 		MaxQueued: spec.MaxQueued, Holds: spec.Holds, Drops: map[string]uint64{},
 	}
-	_, q.lost = q.brokerDrops()
+	q.lost = q.brokerDrops()
+	q.losses = map[string]Loss{}
 	if id == store.HistoryID { // the history loses the messages that the store would otherwise refuse because of it
 		privileged.Of(o.Broker).Forwards().History.Store(spec.Holds)
 		privileged.Of(o.Broker).Forwards().SetHistoryExcept(spec.Except)
@@ -220,6 +221,7 @@ func (s *Set) prepare(spec Spec, old *runner, ran bool) (*runner, error) {
 		return nil, err
 	}
 	if old != nil { // counters never go back
+		q.edited = time.Now()
 		old.update(func(was *Status) {
 			q.status.Forwarded = was.Forwarded
 			q.status.Received = was.Received

@@ -3,20 +3,62 @@ package forward
 import (
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 )
+
+// NoValue is the key in Status.Drops for the messages in which a sink finds nothing to write.
+const NoValue = "no_value"
 
 const (
 	// silentAfter is how long a sink must have written no value before it reports the messages that it leaves out.
 	silentAfter = 15 * time.Minute
 	// logUnwrittenAfter is how many messages must lack a value before the sink logs a warning. A few are normal.
 	logUnwrittenAfter = 10
+
+	// Many sinks get some messages without a value, also in bursts. That is a loss only if nothing else arrives, and
+	// such messages came in lossSeconds different seconds. A new sink also needs lossMessages of them, and a sink that
+	// has written before must have got them for lossPeriod.
+	lossSeconds  = 10
+	lossMessages = 50
+	lossPeriod   = 24 * time.Hour
 )
 
 // unwritten counts the messages that a sink has left out since it last wrote a value.
 type unwritten struct {
 	lastWrite           time.Time // zero: none since the start or the last edit
 	valueless, unwanted tally
+	missed              missedReadings
+}
+
+// missedReadings describes the valueless messages that should have had a value.
+type missedReadings struct {
+	count, seconds int
+	first, last    time.Time
+}
+
+func (m *missedReadings) add(now time.Time) {
+	if m.count == 0 {
+		m.first = now
+	}
+	if now.Unix() != m.last.Unix() {
+		m.seconds++
+	}
+	m.count++
+	m.last = now
+}
+
+// loss says whether the named sink drops every reading.
+func (u *unwritten) loss(sink string) Loss {
+	m := u.missed
+	isLong := m.last.Sub(m.first) >= lossPeriod
+	if m.seconds < lossSeconds || (!isLong && (m.count < lossMessages || !u.lastWrite.IsZero())) {
+		return Loss{Reason: NoValue, Over: !u.lastWrite.IsZero()}
+	}
+	return Loss{Reason: NoValue, At: m.last, Tentative: !isLong, Cause: fault.Fault{
+		What: "the sink " + sink + " drops every message, because it finds no value in them",
+		Hint: "`myelin ctl forward test TOPIC PAYLOAD` shows what the sink makes of a message; `where` excludes messages on purpose",
+	}}
 }
 
 type tally struct {
@@ -57,11 +99,15 @@ func (r *report) FailedCondition(topic string) {
 	r.update(func(*Status) { r.unwritten.unwanted.add(topic) })
 }
 
-// LackedValue counts a message in which a sink has found nothing to write.
-func (r *report) LackedValue(topic string) {
+// LackedValue counts a message in which a sink has found nothing to write. isReading says that the message should have
+// had a value.
+func (r *report) LackedValue(topic string, isReading bool) {
 	var now unwritten
 	r.update(func(*Status) {
 		r.unwritten.valueless.add(topic)
+		if isReading {
+			r.unwritten.missed.add(time.Now())
+		}
 		now = r.unwritten
 	})
 	silent := now.valueless.count >= logUnwrittenAfter && time.Since(now.lastWrite) >= silentAfter

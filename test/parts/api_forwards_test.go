@@ -150,8 +150,12 @@ func TestLargeRejectionsAndDrops(t *testing.T) {
 	trace := w.Follow("trace", params{"topic": "late"})
 	must[api.Done](w, "publish", params{"topic": "late"})
 	trace.Has(t, "lost          to $forward/late: too old")
-	if err := forwards.Check(t.Context(), w.Server, set, "late"); err == nil || !strings.Contains(err.Error(), "too_old: 1") {
+	check := func(known forwards.Drops) error { return forwards.Check(t.Context(), w.Server, set, "late", known) }
+	if err := check(forwards.Drops{}); err == nil || !strings.Contains(err.Error(), "too_old: 1") {
 		t.Errorf("after a drop: %v", err)
+	}
+	if err := check(forwards.Drops{OthersReported: true}); err != nil {
+		t.Errorf("after a drop that another probe reports: %v", err)
 	}
 	for range 8 {
 		must[api.Done](w, "publish", params{"topic": "large", "payload": strings.Repeat("x", 400_000)})

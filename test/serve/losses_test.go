@@ -58,6 +58,31 @@ func TestLossOfSessionIsAlerted(t *testing.T) {
 	})
 }
 
+// TestUnretainedMessagesAreAlerted exceeds the limit of the retained messages through the last node.
+func TestUnretainedMessagesAreAlerted(t *testing.T) {
+	need.Long(t)
+	onBothSites(t, func(t *testing.T, size int) {
+		s := newSite(t, size)
+		defer s.stop()
+		s.passwd(password("home"))
+		s.restart(map[string]string{"monitor-self": "true", "retain-max-messages": "5"})
+		c := s.dial(size-1, "home", client.Options{ClientID: "script"})
+		for i := range 10 {
+			m := &client.Message{Topic: fmt.Sprint("to/", i), Payload: []byte("1"), QoS: 1, Retain: true}
+			_, _ = c.Publish(t.Context(), m) // some are not retained
+		}
+		s.leave(c)
+		fails := func() {
+			for node := range s.nodes {
+				s.at(node).shows("run-probe", values{"probe": "loss retained messages"}, "the retained messages are at their limit")
+			}
+		}
+		fails()
+		s.restart(nil)
+		fails()
+	})
+}
+
 func contains(text, part string) error {
 	if !strings.Contains(text, part) {
 		return fmt.Errorf("got %q, want %q", text, part)

@@ -28,6 +28,13 @@ func (m Memory) Grow(usual, largest int64) int64 {
 	return usual + (largest-usual)*int64(extra)/ample
 }
 
+// Entries returns the limit for a table that grows with the number of devices. It allows one entry for each perEntry
+// bytes of the budget, less the program's own needs. The result is between least and a hundred times that.
+func (m Memory) Entries(least int, perEntry Memory) int {
+	const program = 32 << 20
+	return int(min(max((m-program)/perEntry, Memory(least)), 100*Memory(least)))
+}
+
 // AlwaysStored is the payload size up to which a message can be stored regardless of the budget.
 const AlwaysStored = 1 << 20
 

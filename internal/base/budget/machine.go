@@ -23,6 +23,9 @@ func (m Memory) OrMachine() Memory {
 	return min(Ceiling(), plenty) / 2
 }
 
+// Available returns the budget of the program, or the Ceiling if that is lower. It reads system files.
+func Available() Memory { return min(OfProgram(), Ceiling()) }
+
 // Ceiling returns the memory of the machine or its control group, whichever is smaller, or math.MaxInt64 if neither is
 // known. It reads system files.
 func Ceiling() Memory {

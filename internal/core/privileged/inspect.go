@@ -101,6 +101,13 @@ type Watcher interface {
 	// queue.qos0 is set.
 	WatchLosses(f func(clientID string, why event.DropReason)) (stop func())
 
+	// WatchUnretained calls f for each accepted message that the broker could not retain, until stop is called. f must
+	// return immediately, and must not call the broker.
+	WatchUnretained(f func(why event.DropReason)) (stop func())
+
+	// NearlyFullOfRetained reports whether the retained messages are within a tenth of a limit.
+	NearlyFullOfRetained() bool
+
 	// WatchHistoryLosses calls f for each new message that the history of this broker or of another node has no room
 	// for, until stop is called. f must return immediately, must not keep m, and must not call the broker.
 	WatchHistoryLosses(f func(m *packet.Publish)) (stop func())

@@ -130,7 +130,7 @@ func (s *Store) forecast(c Settings, now time.Time) fault.Fault {
 	}
 }
 
-// tidy prunes the history, and sets or clears the warning of its queue.
+// tidy prunes the history, and tells its queue whether the size limit is too low.
 func (s *Store) tidy(q *forward.Queue, c Settings) {
 	s.prune(c, q.Now())
 	warning := s.forecast(c, q.Now())
@@ -139,6 +139,16 @@ func (s *Store) tidy(q *forward.Queue, c Settings) {
 	wasShort := s.isShort.Swap(isShort)
 	if isShort && !wasShort {
 		s.o.Logger.Warn(warning.What, "hint", warning.Hint)
+	}
+	deletedEarly := s.deletedEarly.Swap(false)
+	switch {
+	case deletedEarly:
+		q.Losing(SizeLimit, fault.Fault{
+			What: "the history is at its size limit, and deletes messages before history.keep has passed",
+			Hint: "raise history.max_size or add disk space, record fewer topics, or lower history.keep",
+		})
+	case !isShort && (len(s.sizeGaps()) == 0 || s.usage().bytes < s.sizeLimit(c)/2):
+		q.NotLosing(SizeLimit)
 	}
 }
 

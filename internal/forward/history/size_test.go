@@ -9,7 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/base/budget"
+	"github.com/myelin-mqtt/myelin/internal/forward"
 	"github.com/myelin-mqtt/myelin/test/inprocess"
 )
 
@@ -194,5 +196,27 @@ func TestSizeLimitInACluster(t *testing.T) {
 		c.settings.MaxSize = 0
 		small.start()
 		small.await(all, 0)
+	})
+}
+
+func TestDeletingEarlyIsALastingLoss(t *testing.T) {
+	inprocess.Bubble(t, func(t *testing.T) {
+		dir := t.TempDir()
+		saveHourly(t, New(Options{Dir: filepath.Join(dir, "history")}), 12)
+		n, _ := inprocess.Piped(t, broker.Options{})
+		set := forward.NewSet(t.Context(), forward.Options{Broker: n.Broker, Logger: quiet})
+		defer set.Close()
+		s := New(Options{Dir: filepath.Join(dir, "history"), Logger: quiet})
+		for _, x := range []struct {
+			files  int64
+			isLost bool
+		}{{1000, false}, {6, true}, {1000, false}} {
+			must(t, set.Apply([]forward.Spec{s.Spec(Settings{Topics: []string{"#"}, Keep: 10 * day, MaxSize: x.files * pageSize})}))
+			inprocess.Settle()
+			all := set.Losses()[0].All
+			if l := all[0]; l.Reason != SizeLimit || l.Over == x.isLost || (l.Cause.What != "") != x.isLost {
+				t.Errorf("%+v: got the losses %+v", x, all)
+			}
+		}
 	})
 }

@@ -14,9 +14,9 @@ const postgresKeys = "postgres: {url: 'postgres://h/d'}"
 
 type uncounted struct{}
 
-func (uncounted) Discarded(string)       {}
-func (uncounted) LackedValue(string)     {}
-func (uncounted) FailedCondition(string) {}
+func (uncounted) Discarded(string)         {}
+func (uncounted) LackedValue(string, bool) {}
+func (uncounted) FailedCondition(string)   {}
 
 // encoder returns a function that does with a message what its sink does, short of sending it.
 func encoder(t testing.TB, keys string) func(m forward.Message) error {

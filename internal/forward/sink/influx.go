@@ -96,7 +96,7 @@ func newInflux(s *sink) destination {
 	return destination{
 		arrange: s.placePoints,
 		name:    u.JoinPath(cmp.Or(c.Database, c.Bucket)).String(),
-		numeric: true,
+		numeric: true, database: true,
 		// A message that is lost in a crash is published again with another time, and would become a second point.
 		// InfluxDB 3 answers once a second, so the size of a batch limits the rate.
 		batch: forward.BatchOptions{Committed: true, Growth: 8},

@@ -26,7 +26,7 @@ func TestMessagesWithoutValueAreCountedOnce(t *testing.T) {
 	s.publish("b", "text")
 	s.publish("a", "text", "1", `{"t":nan}`, "\x08\x80")
 	got := s.drained()
-	if got.Forwarded != 1 || got.Drops[noValue] != 3 || !got.DroppedAt.IsZero() {
+	if got.Forwarded != 1 || got.Drops[forward.NoValue] != 3 || !got.DroppedAt.IsZero() {
 		t.Errorf("got %+v, want 1 forwarded, 3 drops for no_value, and a zero DroppedAt", got)
 	}
 }
@@ -59,7 +59,7 @@ func TestWithdrawnValuesDisappear(t *testing.T) {
 		}
 	}
 	got := s.drained()
-	if got.Drops[noValue] != 3 {
+	if got.Drops[forward.NoValue] != 3 {
 		t.Errorf("got %+v, want 3 drops for no_value", got)
 	}
 }
@@ -144,7 +144,7 @@ func TestASparkplugMetricIsOneSeries(t *testing.T) {
 func TestACopyOfNullIsNotForwarded(t *testing.T) {
 	s := start(t, "- {name: s, topics: [a], publish: {topic: b, payload: payload.x}}")
 	s.publish("a", `{"y":1}`, `{"x":1}`)
-	if got := s.drained(); got.Forwarded != 1 || got.Drops[noValue] != 1 {
+	if got := s.drained(); got.Forwarded != 1 || got.Drops[forward.NoValue] != 1 {
 		t.Errorf("got %d forwarded messages and the drops %v, want one of each", got.Forwarded, got.Drops)
 	}
 }

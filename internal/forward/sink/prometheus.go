@@ -1,8 +1,10 @@
 package sink
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"maps"
 	"net/http"
 	"slices"
@@ -11,6 +13,8 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/base/budget"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/secret"
 	"github.com/myelin-mqtt/myelin/internal/forward"
 	"github.com/myelin-mqtt/myelin/internal/payload/reading"
@@ -22,16 +26,23 @@ const ValuesPath = "/metrics/values"
 
 // Limits of Values.
 const (
-	maxSeries      = 10_000
-	maxSeriesTopic = 1024 // bytes
+	leastSeries    = 10_000  // however small the memory is
+	seriesBudget   = 3 << 10 // bytes of memory for each series, of which it usually takes a tenth
+	maxSeriesTopic = 1024    // bytes
 	seriesLife     = time.Hour
 )
 
+// tooManySeries is the reason for a message whose numbers did not all fit.
+const tooManySeries = "too_many_series"
+
 // Values holds the latest numbers of all Prometheus sinks, and serves them over HTTP. The zero value is ready to use.
 type Values struct {
+	// Memory determines how many series fit. If it is zero, budget.Available applies.
+	Memory budget.Memory
+
 	mu     sync.Mutex
-	topics map[string]map[string]sample // by labels and field
-	count  int                          // of the samples
+	topics map[string]map[string]*sample // by labels and field
+	count  int                           // of the samples
 }
 
 // series identifies a Prometheus series by a payload field and its labels, which are already formatted for output.
@@ -64,21 +75,25 @@ type sample struct {
 func (v *Values) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
 	v.mu.Lock()
 	v.expire()
-	all := make(map[series]float64, v.count)
+	type point struct {
+		series
+		value float64
+	}
+	all := make([]point, 0, v.count)
 	for name, samples := range v.topics {
 		for field, x := range samples {
-			all[series{name, field}] = x.value
+			all = append(all, point{series{name, field}, x.value})
 		}
 	}
 	v.mu.Unlock()
-	lines := make([]string, 0, len(all))
-	for s, value := range all {
-		lines = append(lines, s.line(value))
-	}
-	slices.Sort(lines)
+	slices.SortFunc(all, func(a, b point) int {
+		return cmp.Or(strings.Compare(a.labels, b.labels), strings.Compare(a.field, b.field))
+	})
 	w.Header().Set("Content-Type", "text/plain; version=0.0.4; charset=utf-8")
-	_, _ = fmt.Fprint(w, "# HELP mqtt_value The latest number in a field of the messages of a topic.\n# TYPE mqtt_value gauge\n",
-		strings.Join(lines, "")) // the client may be gone
+	_, err := io.WriteString(w, "# HELP mqtt_value The latest number in a field of the messages of a topic.\n# TYPE mqtt_value gauge\n")
+	for i := 0; i < len(all) && err == nil; i++ { // the client may be gone
+		_, err = io.WriteString(w, all[i].line(all[i].value))
+	}
 }
 
 var labelEscapes = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`)
@@ -90,15 +105,15 @@ func (s series) line(value float64) string {
 // expire removes old series. The caller holds mu.
 func (v *Values) expire() {
 	for name := range v.topics {
-		v.remove(name, func(x sample) bool { return time.Since(x.at) > seriesLife })
+		v.remove(name, func(x *sample) bool { return time.Since(x.at) > seriesLife })
 	}
 }
 
 // remove removes some series of a topic. The caller holds mu.
-func (v *Values) remove(topic string, gone func(sample) bool) {
+func (v *Values) remove(topic string, gone func(*sample) bool) {
 	samples := v.topics[topic]
 	before := len(samples)
-	maps.DeleteFunc(samples, func(_ string, x sample) bool { return gone(x) })
+	maps.DeleteFunc(samples, func(_ string, x *sample) bool { return gone(x) })
 	v.count -= before - len(samples)
 	if len(samples) == 0 {
 		delete(v.topics, topic)
@@ -109,13 +124,13 @@ func (v *Values) remove(topic string, gone func(sample) bool) {
 
 func newPrometheus(s *sink) destination {
 	return destination{
-		name: ValuesPath, numeric: true, withdraws: true, latestOnly: true, local: true,
+		name: ValuesPath, numeric: true, database: true, withdraws: true, latestOnly: true, local: true,
 		begin: func(q *forward.Queue) func() {
-			g := &gauges{Values: s.values, tags: s.tags.names}
+			g := newGauges(s)
 			g.restore(s, q)
 			return g.close
 		},
-		open: func(secret.Place) (writer, error) { return &gauges{Values: s.values, tags: s.tags.names}, nil },
+		open: func(secret.Place) (writer, error) { return newGauges(s), nil },
 		preview: func(r *record) (text string, _ error) {
 			all, _, err := r.fields()
 			for _, f := range all {
@@ -131,6 +146,13 @@ type gauges struct {
 	*Values
 	tags  []string
 	swept time.Time
+	limit int // on the series of all sinks
+	// fitsSince is when the writer was opened, or a number last found no space.
+	fitsSince time.Time
+}
+
+func newGauges(s *sink) *gauges {
+	return &gauges{Values: s.values, tags: s.tags.names, fitsSince: time.Now()}
 }
 
 // close removes the series of the sink, so that a node does not serve old values after another has taken over.
@@ -138,7 +160,7 @@ func (g *gauges) close() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for name := range g.topics {
-		g.remove(name, func(x sample) bool { return x.from == g })
+		g.remove(name, func(x *sample) bool { return x.from == g })
 	}
 }
 
@@ -172,6 +194,9 @@ func (g *gauges) write(_ context.Context, q *forward.Queue, all []*record) error
 			return err
 		}
 	}
+	if time.Since(g.fitsSince) > seriesLife {
+		q.NotLosing(tooManySeries)
+	}
 	return nil
 }
 
@@ -186,21 +211,27 @@ func (g *gauges) take(q *forward.Queue, r *record) error {
 	}
 	fit := g.set(r, numbers, skipped)
 	if !fit {
-		q.Dropped("too_many_series", r.Topic)
+		g.fitsSince = time.Now()
+		q.Losing(tooManySeries, fault.Fault{
+			What: fmt.Sprintf("the sink %s drops values, because it is at the limit of %d series", q.Name(), g.limit),
+			Hint: "raise limits.memory, or select fewer topics or fields",
+		})
+		q.Dropped(tooManySeries, r.Topic)
 	}
 	return nil
 }
 
 // set stores the numbers of a record, and removes the series of its non-numeric fields. It reports whether all numbers
-// fit within maxSeries.
+// fit within the limit.
 func (g *gauges) set(r *record, numbers, skipped []reading.Field) (fit bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.topics == nil {
-		g.topics = map[string]map[string]sample{}
+		g.topics = map[string]map[string]*sample{}
 	}
 	if time.Since(g.swept) > time.Minute {
 		g.swept = time.Now()
+		g.limit = cmp.Or(g.Memory, budget.Available()).Entries(leastSeries, seriesBudget) // a reload may change it
 		g.expire()
 	}
 	key := labels(r, g.tags)
@@ -210,29 +241,34 @@ func (g *gauges) set(r *record, numbers, skipped []reading.Field) (fit bool) {
 	fit = true
 	samples := g.topics[key]
 	for _, f := range numbers {
-		old, known := samples[f.Name]
-		if known && old.outranks(r) {
+		x, known := samples[f.Name]
+		if known && x.outranks(r) {
 			continue
 		}
 		if !known {
-			if g.count == maxSeries {
+			if g.count >= g.limit {
 				fit = false
 				continue
 			}
 			g.count++
+			if samples == nil {
+				samples = map[string]*sample{}
+				g.topics[key] = samples
+			}
+			x = new(sample)
+			samples[strings.Clone(f.Name)] = x // the name may share the memory of the payload
 		}
-		if samples == nil {
-			samples = map[string]sample{}
-			g.topics[key] = samples
+		if x.path != f.Path {
+			x.path = strings.Clone(f.Path)
 		}
-		samples[f.Name] = sample{f.Number, f.Path, r.Time, r.at, g}
+		*x = sample{f.Number, x.path, r.Time, r.at, g}
 	}
 	return fit
 }
 
 // outranks reports whether the stored sample x should be kept rather than replaced by r. That is the case if r was
 // measured before x, even though r arrived later.
-func (x sample) outranks(r *record) bool {
+func (x *sample) outranks(r *record) bool {
 	limit, yields := r.yieldsUntil()
 	return yields && x.measured.After(r.at) && !x.measured.After(limit)
 }
@@ -263,12 +299,12 @@ func (g *gauges) withdraw(r *record, key string, skipped []reading.Field) {
 // withdrawnBy returns a predicate that reports whether r makes a stored sample obsolete. A sample is obsolete if its
 // field is one of the skipped (non-numeric) fields of r, or is nested in such a field. A sample that is newer than r is
 // never obsolete.
-func withdrawnBy(r *record, skipped []reading.Field) func(sample) bool {
+func withdrawnBy(r *record, skipped []reading.Field) func(*sample) bool {
 	paths := make(map[string]bool, len(skipped))
 	for _, f := range skipped {
 		paths[f.Path] = true
 	}
-	return func(x sample) bool {
+	return func(x *sample) bool {
 		path := x.path
 		for path != "" && !paths[path] {
 			path = path[:max(0, strings.LastIndexByte(path, '.'))]

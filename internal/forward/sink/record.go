@@ -51,20 +51,26 @@ var errTooMuch = reject("the message gives over %d points or rows, or over %d Mi
 var errUnwanted = reject("the message does not fulfil where")
 
 // records converts a message into the records to write. Any error is marked with forward.Rejection.
-func (s *sink) records(m *forward.Message) (all []*record, _ error) {
+func (s *sink) records(m *forward.Message) ([]*record, error) {
+	all, _, err := s.convert(m)
+	return all, err
+}
+
+// convert is like records, but also reports whether `each` has found a list without elements.
+func (s *sink) convert(m *forward.Message) (all []*record, isEmptyList bool, _ error) {
 	matching := slices.IndexFunc(s.filters, func(f filter) bool { return topic.Match(f.plain, m.Topic) })
 	if matching < 0 {
-		return nil, forward.Rejection(forward.ErrUnmatched)
+		return nil, false, forward.Rejection(forward.ErrUnmatched)
 	}
 	decodes := s.isSparkplug(m)
 	if s.withdraws && s.endsSeries(m) { // no setting can tell which series it ends
 		m = new(*m)
 		m.Payload = nil
-		return []*record{{Message: m, source: &source{original: m, sparkplug: decodes}, at: m.Time}}, nil
+		return []*record{{Message: m, source: &source{original: m, sparkplug: decodes}, at: m.Time}}, false, nil
 	}
 	parts, err := s.parts(m)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	size := 0
 	unwanted := false
@@ -80,9 +86,10 @@ func (s *sink) records(m *forward.Message) (all []*record, _ error) {
 		items := []any{nil}
 		if s.each != nil {
 			items, err = s.items(&whole)
+			isEmptyList = items != nil && len(items) == 0
 		}
 		if err != nil {
-			return nil, err
+			return nil, false, err
 		}
 		for _, item := range items {
 			r := whole
@@ -95,22 +102,22 @@ func (s *sink) records(m *forward.Message) (all []*record, _ error) {
 			case errors.Is(err, errNull):
 				continue
 			case err != nil:
-				return nil, err
+				return nil, false, err
 			}
 			all = append(all, &r)
 			size += r.ownSize()
 			if len(all) > maxRecords || size > maxOutput {
-				return nil, errTooMuch
+				return nil, false, errTooMuch
 			}
 		}
 	}
 	if len(all) == 0 && unwanted {
-		return nil, errUnwanted
+		return nil, false, errUnwanted
 	}
 	if s.arrange != nil {
 		s.arrange(all)
 	}
-	return all, nil
+	return all, isEmptyList, nil
 }
 
 // clockSlack is how far the clock of a device may be ahead, and still be believed.

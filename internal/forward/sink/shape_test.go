@@ -72,7 +72,7 @@ func TestAnElementIsPostedOnce(t *testing.T) {
 	})
 	s := start(t, "- {name: s, topics: [a], each: payload, http: {url: '"+web.URL+"'}}")
 	s.publish("a", "[1,2,3]", "[]")
-	if got := s.drained(); got.Forwarded != 1 || got.Drops[noValue] != 1 {
+	if got := s.drained(); got.Forwarded != 1 || got.Drops[forward.NoValue] != 1 {
 		t.Errorf("got %+v, want 1 forwarded and 1 drop for no_value", got)
 	}
 	web.expect(t, "/ application/json 1", "/ application/json 2", "/ application/json 3")

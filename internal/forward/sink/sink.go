@@ -42,6 +42,7 @@ type destination struct {
 	// preview describes what a writer would send.
 	preview    func(*record) (string, error)
 	numeric    bool // it takes only the numbers of a payload
+	database   bool // it stores readings, whereas other sinks often select rare events by returning null
 	local      bool // it is in this process, so all nodes reach it alike
 	withdraws  bool // a message without numbers still changes it
 	latestOnly bool // it keeps only present values, so it gets no historical samples
@@ -229,13 +230,10 @@ func Specs(all []Config, getenv func(string) string, values *Values) (specs []fo
 	return specs
 }
 
-// noValue is the discard reason for a message without numeric values, if the destination stores only numbers.
-const noValue = "no_value"
-
 // counter counts the messages that a sink leaves out. forward.Queue implements it.
 type counter interface {
 	Discarded(reason string)
-	LackedValue(topic string)
+	LackedValue(topic string, isReading bool)
 	FailedCondition(topic string)
 }
 
@@ -250,7 +248,7 @@ func (s *sink) wants(q counter, m *forward.Message) bool {
 	if unprocessed && !(s.numeric && reading.LacksNumbers(m.Payload)) {
 		return true
 	}
-	all, err := s.records(m)
+	all, isEmptyList, err := s.convert(m)
 	switch {
 	case errors.Is(err, errUnwanted):
 		q.FailedCondition(m.Topic)
@@ -258,8 +256,8 @@ func (s *sink) wants(q counter, m *forward.Message) bool {
 	case err != nil, slices.ContainsFunc(all, s.hasValue):
 		return true
 	}
-	q.Discarded(noValue)
-	q.LackedValue(m.Topic)
+	q.Discarded(forward.NoValue)
+	q.LackedValue(m.Topic, s.database && len(m.Payload) > 0 && !isEmptyList)
 	return s.withdraws
 }
 
@@ -311,7 +309,7 @@ func (s *sink) describe(m *forward.Message) (string, error) {
 		lines = append(lines, s.describeZone(all[0]))
 	}
 	if len(lines) == 0 && (s.numeric || len(all) == 0) {
-		lines = append(lines, "# sends nothing, and counts the message as "+noValue)
+		lines = append(lines, "# sends nothing, and counts the message as "+forward.NoValue)
 	}
 	return strings.Join(lines, "\n") + strings.Join(slices.Compact(skipped), ""), nil
 }

@@ -222,12 +222,13 @@ func TestPublishFeedsPrometheus(t *testing.T) {
 func TestSeriesAreLimited(t *testing.T) {
 	t.Parallel()
 	s := start(t, "- {name: a, topics: ['#'], prometheus: {}}")
-	many := "[" + strings.Repeat("1,", maxSeries*3/4) + "1]"
+	s.values.Memory = 48 << 20
+	many := "[" + strings.Repeat("1,", leastSeries*3/4) + "1]"
 	s.publish("a", many)
 	s.publish("b", many)
 	s.publish("a", "[2]")
-	if got, all := s.drained(), s.scrape(); got.Drops["too_many_series"] != 1 || len(all) != maxSeries || all["a 0"] != 2 {
-		t.Errorf("got %d series, a[0] = %v and %+v, want %d, 2 and one drop for too_many_series", len(all), all["a 0"], got, maxSeries)
+	if got, all := s.drained(), s.scrape(); got.Drops["too_many_series"] != 1 || len(all) != leastSeries || all["a 0"] != 2 {
+		t.Errorf("got %d series, a[0] = %v and %+v, want %d, 2 and one drop for too_many_series", len(all), all["a 0"], got, leastSeries)
 	}
 	s.values.mu.Lock()
 	for _, samples := range s.values.topics {

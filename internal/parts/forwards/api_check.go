@@ -24,15 +24,31 @@ const (
 	recentDrop = 10 * time.Minute
 )
 
+// Drops is what the monitor knows about the drops of a forward, also from before a restart and from other nodes.
+type Drops struct {
+	Last    time.Time
+	Reasons []string
+	// OthersReported says that a separate probe reports all further drops.
+	OthersReported bool
+}
+
 // Check returns an error with a hint if the named forward needs an operator's attention. The monitor uses it as a
 // probe.
-func Check(ctx context.Context, s *api.Server, set *forward.Set, name string) error {
+func Check(ctx context.Context, s *api.Server, set *forward.Set, name string, known Drops) error {
 	q, err := set.Queue(name)
 	if err != nil {
 		return err
 	}
 	ctx = api.OwnRequest(ctx, api.Sender{Name: "monitor", Role: api.Read})
 	f := atItsNode(ctx, s, new(q.Status()), map[string][]Forward{})
+	if known.OthersReported || known.Last.After(f.LastDropAt) {
+		f.LastDropAt = known.Last
+		counts := f.Drops
+		f.Drops = map[string]uint64{}
+		for _, why := range known.Reasons {
+			f.Drops[why] = counts[why]
+		}
+	}
 	return f.Trouble(time.Now())
 }
 
@@ -47,7 +63,10 @@ func (f *Forward) Trouble(now time.Time) error {
 	if !f.LastDropAt.IsZero() && age(f.LastDropAt) < recentDrop {
 		var counts []string
 		for _, why := range slices.Sorted(maps.Keys(f.Drops)) {
-			counts = append(counts, fmt.Sprintf("%s: %d", why, f.Drops[why]))
+			if n := f.Drops[why]; n > 0 {
+				why += fmt.Sprintf(": %d", n)
+			}
+			counts = append(counts, why)
 		}
 		found = append(found, "messages are being dropped ("+strings.Join(counts, ", ")+")")
 		hint = "the broker's log names the topics; for queue_full raise max_queued, for too_old max_age"

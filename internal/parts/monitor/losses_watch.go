@@ -40,8 +40,7 @@ type sessionSource interface {
 // run. The monitor then uses probes and check.
 type lossWatch struct {
 	node    string // empty outside a cluster
-	log     *slog.Logger
-	catalog store.Catalog // nil: the reports are only in memory
+	record  reportRecord
 	changed chan struct{}
 
 	mu      sync.Mutex // guards the fields below
@@ -55,24 +54,23 @@ type lossWatch struct {
 	pending  map[string]loss
 	lastLoss map[string]time.Time // of the listed sessions, within lossHold
 	saved    time.Time
-	failing  bool // the last save has failed
 }
 
 func newLossWatch(node string, log *slog.Logger) *lossWatch {
 	return &lossWatch{
-		node: node, log: log, changed: make(chan struct{}, 1),
+		node: node, record: reportRecord{key: reportsKey, log: log}, changed: make(chan struct{}, 1),
 		noted: map[string]broker.DropReason{}, pending: map[string]loss{}, lastLoss: map[string]time.Time{},
 	}
 }
 
 // follow loads the reports from the catalog, and keeps them up to date.
 func (w *lossWatch) follow(catalog store.Catalog) error {
-	w.catalog = catalog
+	w.record.catalog = catalog
 	return catalog.Follow(reportsKey, func(records []store.Record) {
 		for _, r := range records {
 			var all lossReports
 			if err := json.Unmarshal(r.Value, &all); err != nil && len(r.Value) > 0 {
-				w.log.Error("a stored record cannot be read", "key", r.Key, "err", err)
+				w.record.log.Error("a stored record cannot be read", "key", r.Key, "err", err)
 				all = nil
 			}
 			w.set(all, r.Version)
@@ -232,24 +230,38 @@ func (w *lossWatch) isOver(s lossySession, began time.Time) bool {
 
 // save replaces the reports, unless another node has changed them since the given version.
 func (w *lossWatch) save(ctx context.Context, all lossReports, version uint64) (ok bool) {
-	if w.catalog == nil {
+	if w.record.catalog == nil {
 		w.set(all, 0)
 		return true
 	}
-	ctx, cancel := context.WithTimeout(ctx, saveTime)
-	defer cancel()
-	value, err := json.Marshal(all)
-	if err == nil {
-		edit := store.Edit{Key: reportsKey, Value: value, Expect: version}
-		_, err = w.catalog.Change(ctx, store.Change{Edits: []store.Edit{edit}, Revokes: true})
-	}
-	failed := err != nil && !errors.Is(err, store.ErrStale) && !errors.Is(err, context.Canceled)
-	if failed && !w.failing {
-		w.log.Error("cannot record which sessions lose messages, so their alerts are delayed", "err", err)
-	}
-	w.failing = failed
-	if err == nil {
+	ok = w.record.save(ctx, all, version)
+	if ok {
 		w.saved = time.Now()
 	}
+	return ok
+}
+
+// reportRecord is a record of the catalog that holds reports as JSON. Only one goroutine may save it.
+type reportRecord struct {
+	key     string
+	log     *slog.Logger
+	catalog store.Catalog // nil: the reports are only in memory
+	failing bool          // the last save has failed
+}
+
+// save replaces the record, unless another node has changed it since the given version.
+func (r *reportRecord) save(ctx context.Context, reports any, version uint64) (ok bool) {
+	ctx, cancel := context.WithTimeout(ctx, saveTime)
+	defer cancel()
+	value, err := json.Marshal(reports)
+	if err == nil {
+		edit := store.Edit{Key: r.key, Value: value, Expect: version}
+		_, err = r.catalog.Change(ctx, store.Change{Edits: []store.Edit{edit}, Revokes: true})
+	}
+	failed := err != nil && !errors.Is(err, store.ErrStale) && !errors.Is(err, context.Canceled)
+	if failed && !r.failing {
+		r.log.Error("cannot record where messages are lost, so alerts may be delayed", "key", r.key, "err", err)
+	}
+	r.failing = failed
 	return err == nil
 }

@@ -3,6 +3,7 @@ package monitor
 import (
 	"context"
 	"crypto/rand"
+	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/access/acl"
 	"github.com/myelin-mqtt/myelin/internal/access/auth"
@@ -37,7 +38,7 @@ func (s monitorStore) Stored() (all monitor.Stored) {
 	if s.Watchlist != nil {
 		all = s.Watchlist.Stored()
 	}
-	all.Own = s.losses.probes()
+	all.Own = append(s.losses.probes(), s.causes.probes()...)
 	if s.forwards == nil {
 		return all
 	}
@@ -60,10 +61,16 @@ func (s monitorStore) Changed() <-chan struct{} {
 
 // Check runs the probe of a forward or a loss report.
 func (s monitorStore) Check(ctx context.Context, p monitor.OwnProbe) error {
-	if p.Kind == sessionKind {
+	causes := s.causes.current()
+	switch p.Kind {
+	case sessionKind:
 		return s.losses.check(p.Part)
+	case lossKind:
+		return causes.failure(p.Part)
 	}
-	return forwards.Check(ctx, s.Web, s.forwards, p.Part)
+	known := forwards.Drops{OthersReported: causes.failure(p.Part) != nil}
+	known.Last, known.Reasons = causes.passing(p.Part, time.Now())
+	return forwards.Check(ctx, s.Web, s.forwards, p.Part, known)
 }
 
 // Broker returns the credentials for the broker's own probes, and the address of the first listener that they can use.

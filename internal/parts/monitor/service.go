@@ -2,6 +2,7 @@ package monitor
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -34,6 +35,7 @@ type service struct {
 	settings Settings
 	runner   runner
 	losses   *lossWatch
+	causes   *causeWatch
 	// These fields are set once the broker is open.
 	group    *standby.Group // nil: the broker runs alone
 	forwards *forward.Set   // nil: the program has none
@@ -41,6 +43,7 @@ type service struct {
 
 func newService(h *part.Host) part.Service {
 	s := &service{Host: h, settings: config.Of[Settings](h.Started), losses: newLossWatch(h.Started.Node, h.Log)}
+	s.causes = newCauseWatch(h.Started.Node, h.Log)
 	x := part.Service{
 		Name: "the monitor", UseCatalog: s.useCatalog, Extend: s.extend, Metrics: s.Metrics, Run: s.start, Prepare: s.prepare,
 		Reloaded: func(config.Config) { s.runner.refresh() }, // the forwards may have changed
@@ -72,7 +75,7 @@ func (s *service) useCatalog() (err error) {
 	if s.Watchlist, err = openWatchlist(s.Catalog, s.Log); err != nil {
 		return err
 	}
-	return s.losses.follow(s.Catalog)
+	return errors.Join(s.losses.follow(s.Catalog), s.causes.follow(s.Catalog))
 }
 
 func (s *service) extend(o *api.Options) {
@@ -109,7 +112,7 @@ func (s *service) start(ctx context.Context) (stop func(), err error) {
 			s.Log.Warn("the stored probes do not run, because there is no monitor", "hint", "set `monitor.self: true`")
 		}
 		if s.Started.Node != "" { // another node may run a monitor
-			return background.Start(ctx, s.watchLosses), nil
+			return background.Start(ctx, s.watchLosses, s.watchCauses), nil
 		}
 		return func() {}, nil
 	}
@@ -131,7 +134,7 @@ func (s *service) start(ctx context.Context) (stop func(), err error) {
 			s.Log.Info("section http of the monitor's file is ignored: the broker's HTTP server answers for both")
 		}
 	}
-	return background.Start(ctx, s.watchLosses, func(ctx context.Context) {
+	return background.Start(ctx, s.watchLosses, s.watchCauses, func(ctx context.Context) {
 		defer m.onOpen() // requests must not wait for a monitor that has failed
 		if err := s.runMonitor(ctx, probes); err != nil {
 			s.Log.Error("the monitor has ended, the broker still runs", "err", err)
@@ -144,6 +147,19 @@ func (s *service) watchLosses(ctx context.Context) {
 	stop := privileged.Of(s.Broker).WatchLosses(s.losses.note)
 	defer stop()
 	s.losses.run(ctx, s.Broker, s.runner.refresh)
+}
+
+// watchCauses maintains the loss probes of the forwards and the retained messages, until ctx ends.
+func (s *service) watchCauses(ctx context.Context) {
+	b := privileged.Of(s.Broker)
+	stop := b.WatchUnretained(s.causes.noteUnretained)
+	defer stop()
+	s.causes.run(ctx, func() (places []forward.Losses) {
+		if s.forwards != nil {
+			places = s.forwards.Losses()
+		}
+		return append(places, s.causes.retainedLosses(b.NearlyFullOfRetained()))
+	}, s.runner.refresh)
 }
 
 // runMonitor waits for the broker's listeners, and then runs the probes. probes is nil if the monitor has no file.
