@@ -61,18 +61,23 @@ func TestImportNeedsReopenToEnableAUser(t *testing.T) {
 	}
 }
 
-// TestDoubtfulRolesAreNamed checks that a stored role gets the warnings of a file, also when it is imported.
+// TestDoubtfulRolesAreNamed checks that a stored role gets the warnings of a file, also when it is imported. A
+// mistyped denial cannot be added by hand.
 func TestDoubtfulRolesAreNamed(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.storeUsers()
 	const rules = `[{"deny":"both","topics":["c/${username}/config","secret/*","s/%{site}/%u"]},{"allow":"both","topics":["#"]},` +
 		`{"deny":"publish","topics":["late"]}]`
-	set := must[users.RoleChange](w, "role-set", params{"role": "a", "rules": rules, "dry_run": true})
 	imported := must[users.Import](w, "access-import", params{"file": `{"role":"b","rules":` + rules + "}"})
+	set := must[users.RoleChange](w, "role-set", params{"role": "b", "rules": rules, "dry_run": true})
+	_, err := call[users.RoleChange](w, "role-set", params{"role": "a", "rules": rules})
+	if err == nil || !strings.Contains(err.Error(), "unknown placeholder") {
+		t.Errorf("a new role: got %v, want a refusal that names the placeholder", err)
+	}
 	for _, got := range [][]string{set.Warnings, imported.Warnings} {
 		text := strings.Join(got, "\n")
-		for _, want := range []string{"rule 1: the denial treats ${username}", "treats the *", "because rule 2 allows"} {
+		for _, want := range []string{"rule 1: the denial has the unknown placeholder ${username}", "has a *", "because rule 2 allows"} {
 			if len(got) != 3 || !strings.Contains(text, want) {
 				t.Errorf("got %q, want three warnings, and one with %q", got, want)
 			}

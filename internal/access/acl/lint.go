@@ -2,7 +2,6 @@ package acl
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -126,24 +125,18 @@ func (o openTopics) shadow(denial *rule) (before *rule, what string) {
 
 func (r *rule) lintTopics(warn func(what, hint string)) {
 	for _, t := range r.Topics {
-		if what, hint := LintFilter(t); what != "" {
-			warn(what, hint)
-		} else if name := r.foreignPlaceholder(t); name != "" {
-			warn("treats "+name+" in "+fault.Quote(t)+" as literal text",
-				"write %u for the user name, %c for the client ID, and in a stored role %{NAME} for an attribute")
+		if what, hint := r.mistake(t); what != "" {
+			warn(what+alsoDenies(r.meantFilters(t)), hint)
 		}
 	}
 }
 
-// foreignPlaceholders matches the placeholder syntax of other programs, such as ${username}, {clientid} or %U.
-var foreignPlaceholders = regexp.MustCompile(`[$%]?\{[A-Za-z_][\w.]*\}|\$(?i:user|client)\w*|%[CU]\b`)
-
-// foreignPlaceholder returns the first part of filter that looks like a placeholder but is not supported, or "".
-func (r *rule) foreignPlaceholder(filter string) string {
-	if r.ofRole {
-		filter = rolePlaceholders.ReplaceAllString(filter, "x")
+// alsoDenies ends a warning with what a mistyped filter or name is taken to mean.
+func alsoDenies(meant []string) string {
+	if len(meant) == 0 {
+		return ""
 	}
-	return foreignPlaceholders.FindString(filter)
+	return ", so it also denies " + strings.Join(meant, " and ")
 }
 
 // LintFilter returns a warning and a hint if the valid topic filter t is probably mistyped, and empty strings
@@ -154,7 +147,7 @@ func LintFilter(t string) (what, hint string) {
 		return "treats " + fault.Quote(t) + " as one topic, comma included", "write a list, such as [a/b, c/d], or a rule for each topic"
 	case strings.Contains(t, "*"):
 		return "treats the * in " + fault.Quote(t) + " as a literal character", "write + for one level, or # for all further levels"
-	case strings.IndexAny(t, "“”„‘’‚«»") == 0:
+	case strings.IndexAny(t, typographicQuotes) == 0:
 		return "treats the typographic quotes in " + fault.Quote(t) + " as part of the topic", `write straight quotes: "a/b"`
 	}
 	return "", ""
@@ -164,10 +157,9 @@ func (r *rule) lintUsers(exists func(string) bool, warn func(what, hint string))
 	for _, u := range r.Users {
 		switch {
 		case exists != nil && exists(u):
-		case strings.Contains(u, ",") && !strings.Contains(u, "="): // CN=a,O=b is the subject of a certificate
-			warn("treats "+fault.Quote(u)+" as one user name, comma included", "write a list, such as [guest, kid]")
-		case strings.Contains(u, "*"):
-			warn("treats the * in the user name "+fault.Quote(u)+" as a literal character", "list the users, or give them a role")
+		case meantUsers(u) != nil:
+			warn("has the mistyped user name "+fault.Quote(u)+", so it also applies to "+strings.Join(meantUsers(u), " and "),
+				"write a list, such as [guest, kid], without * or typographic quotes; or give the users a role")
 		case exists != nil:
 			warn("names the user "+fault.Quote(u)+", who is not in the password file", "correct the name, or remove it")
 		}

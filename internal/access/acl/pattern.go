@@ -26,6 +26,7 @@ type pattern struct {
 // level is one level of a pattern.
 type level struct {
 	kind  kind
+	glob  bool   // a * in its text stands for any text; see mistyped.go
 	parts []part // set only if kind is word
 }
 
@@ -194,6 +195,9 @@ func plain(name string) bool {
 
 // is reports whether a level without wildcards equals s.
 func (l *level) is(s string, w *placeholderValues) bool {
+	if l.glob {
+		return matchesGlob(l.text(w), s)
+	}
 	for i := range l.parts {
 		text := w.value(&l.parts[i])
 		if !strings.HasPrefix(s, text) {
@@ -202,6 +206,14 @@ func (l *level) is(s string, w *placeholderValues) bool {
 		s = s[len(text):]
 	}
 	return s == ""
+}
+
+// text returns a level without wildcards, with the values of its placeholders.
+func (l *level) text(w *placeholderValues) (text string) {
+	for i := range l.parts {
+		text += w.value(&l.parts[i])
+	}
+	return text
 }
 
 // dollar reports whether the level starts with $. Wildcards do not match such a first level [MQTT-4.7.2-1].

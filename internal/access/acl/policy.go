@@ -2,6 +2,7 @@ package acl
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -61,13 +62,14 @@ type Rule struct {
 // rule is a Rule that is prepared for decisions.
 type rule struct {
 	Rule
-	label     string     // name and line, for the log and `acl explain`
-	plain     bool       // not for clients with + or # in their user name or client identifier
-	stray     bool       // Mosquitto's `pattern` without a placeholder, after a line `user`
-	coversAll bool       // see Superuser
-	ofRole    bool       // it belongs to a stored role, and may use attributes
-	patterns  []pattern  // of Topics
-	when      *condition // nil: always
+	label      string     // name and line, for the log and `acl explain`
+	plain      bool       // not for clients with + or # in their user name or client identifier
+	stray      bool       // Mosquitto's `pattern` without a placeholder, after a line `user`
+	coversAll  bool       // see Superuser
+	ofRole     bool       // it belongs to a stored role, and may use attributes
+	patterns   []pattern  // of Topics, and in a denial also of what mistyped ones mean
+	meantUsers []string   // in a denial: what the mistyped names in Users mean
+	when       *condition // nil: always
 }
 
 // setAction sets the actions that the rule covers. It reports whether word is "publish", "subscribe" or "both".
@@ -79,11 +81,7 @@ func (r *rule) setAction(word string) bool {
 
 // addTopic adds a topic filter, which may contain placeholders.
 func (r *rule) addTopic(filter string) error {
-	placeholders := namePlaceholders
-	if r.ofRole {
-		placeholders = rolePlaceholders
-	}
-	p, err := parsePattern(filter, placeholders)
+	p, err := parsePattern(filter, r.placeholders())
 	if err == nil && p.ambiguous {
 		err = errTwoNames
 	}
@@ -93,6 +91,14 @@ func (r *rule) addTopic(filter string) error {
 	r.Topics = append(r.Topics, filter)
 	r.patterns = append(r.patterns, p)
 	return nil
+}
+
+// placeholders returns the expression for the placeholders that the rule supports.
+func (r *rule) placeholders() *regexp.Regexp {
+	if r.ofRole {
+		return rolePlaceholders
+	}
+	return namePlaceholders
 }
 
 // everybody reports whether the rule applies to everybody.
@@ -155,12 +161,13 @@ func (p *Policy) Decide(q *Query) Decision {
 	w := placeholderValues{q.Client, q.User, q.stored}
 	d := Decision{Rule: "no rule"}
 	var room [maxLists][]int32
-	lists := p.index.candidates(room[:0], q, p.rolesFor(q).rules)
+	roles := p.rolesFor(q)
+	lists := p.index.candidates(room[:0], q, roles.rules)
 	var f *facts // created for the first condition
 	for at := popLowest(lists); at >= 0; at = popLowest(lists) {
 		r := p.rules[at]
 		d.Work++
-		if r.topic(q, &w) != match {
+		if r.topic(q, &w) != match || (r.meantUsers != nil && !r.concerns(q.User, roles.roles)) {
 			continue
 		}
 		if r.when != nil {
@@ -210,6 +217,9 @@ func (p *Policy) factsOf(q *Query) *facts {
 // concerns reports whether the rule applies to a user with these roles.
 func (r *rule) concerns(user string, roles []string) bool {
 	if r.everybody() || (r.Anonymous && user == "") {
+		return true
+	}
+	if slices.ContainsFunc(r.meantUsers, func(glob string) bool { return matchesGlob(glob, user) }) {
 		return true
 	}
 	return slices.Contains(r.Users, user) || slices.ContainsFunc(r.Roles, func(x string) bool { return slices.Contains(roles, x) })
@@ -336,6 +346,7 @@ func (r *rule) why(m mismatch, q *Query) string {
 func (p *Policy) finish(roles map[string][]string) {
 	for _, r := range p.rules {
 		p.noteImported(r.When)
+		r.denyWhatIsMeant()
 		r.label = r.File + ":" + strconv.Itoa(r.Line)
 		if r.Name != "" {
 			r.label = r.Name + " (" + r.label + ")"

@@ -103,6 +103,7 @@ func compiled(r *identity.Role) *Policy {
 	p, err := parseGranted("role "+r.Name, []byte(r.Rules), true)
 	if err != nil {
 		p, _ = ParseGrant("unreadable role "+r.Name, []byte(`[{"deny": "both", "topics": ["#", "$SYS/#"]}]`))
+		p.rules[0].coversAll = true
 	}
 	r.Compiled.Store(p)
 	return p

@@ -76,10 +76,7 @@ func (r *rule) appendFilters(list []string, w *placeholderValues) []string {
 func (p *pattern) filter(w *placeholderValues) string {
 	levels := make([]string, len(p.levels))
 	for i, l := range p.levels {
-		levels[i] = [...]string{word: "", plus: "+", hash: "#"}[l.kind]
-		for _, x := range l.parts {
-			levels[i] += w.value(&x)
-		}
+		levels[i] = [...]string{word: "", plus: "+", hash: "#"}[l.kind] + l.text(w)
 	}
 	return strings.Join(levels, "/")
 }

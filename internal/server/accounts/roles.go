@@ -51,6 +51,13 @@ func (s *Service) SetRole(ctx context.Context, by Actor, name string, text []byt
 	var after Outlook
 	err = s.change(ctx, by, dry, func(d *draft) error {
 		after = d.outlook()
+		var before []acl.Rule
+		if old := d.Role(name); old != nil {
+			before = acl.RulesOf(old)
+		}
+		if err := acl.Mistyped(rules, before); err != nil {
+			return invalid(err)
+		}
 		return cmp.Or(expect("role", name, cmp.Or(d.Role(name), new(identity.Role)).Version, version), d.saveRole(name, rules))
 	})
 	return after, err
@@ -64,10 +71,10 @@ func Warnings(faults fault.Faults) (all []string) {
 	return all
 }
 
-// logWarnings logs a warning for each deny rule of a stored role that probably matches nothing.
+// logWarnings logs a warning for each deny rule of a stored role that is probably wrong.
 func (s *Service) logWarnings(role string) {
 	for _, f := range s.o.Rules.LintRole(role) {
-		s.o.Logger.Warn("an access rule may match nothing", "role", role, "rule", f.Line, "err", f.What, "hint", f.Hint)
+		s.o.Logger.Warn("an access rule is probably wrong", "role", role, "rule", f.Line, "err", f.What, "hint", f.Hint)
 	}
 }
 

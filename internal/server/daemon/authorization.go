@@ -99,7 +99,7 @@ func (d *daemon) readRules(c config.Config) (take func(), err error) {
 	}
 	doubts := doubtfulRules(c, p)
 	return func() {
-		doubts.Log(d.Log.Warn, "an access rule may match nothing")
+		doubts.Log(d.Log.Warn, "an access rule is probably wrong")
 		d.rulesFile = file
 		d.loggedRulesFault = ""
 		file.WarnIfStale(d.Log)
