@@ -46,7 +46,8 @@ type AuthAnswer struct {
 	Code packet.Reason
 	// Data is sent in the AUTH or CONNACK packet of an enhanced authentication.
 	Data []byte
-	// Reason is logged and sent to MQTT 5 clients as the Reason String.
+	// Reason says why the client is refused. It is logged, and sent to MQTT 5 clients as the Reason String. An answer
+	// with a Reason or a Detail refuses the client even if its Code is packet.Success.
 	Reason string
 	// Detail may hold details of a refusal that the client should not see. It becomes Failure.Detail.
 	Detail string
@@ -100,9 +101,14 @@ const (
 // checks a will at CONNECT, and again if Epoch has changed. The decision in effect when the will is due applies. Before
 // resending a message for a subscription that the client has removed, the broker checks whether the client may
 // subscribe to the message's topic. A ReadFilter gets the action Receive instead.
+//
+// Before a wildcard subscription delivers a message, the broker asks whether the client may subscribe to the message's
+// topic, at QoS 0. The answer applies until Epoch changes, unless Once is set. The broker cannot wait for this answer:
+// after Later or Unavailable, it withholds the message and asks again for the next. A ReadFilter does not get these
+// questions.
 type Authorizer interface {
 	// Access must return immediately. If it does not know the answer, it returns Later and calls done when it does. It
-	// must not keep q.
+	// must not keep q or call the broker.
 	Access(q *AccessRequest, done func()) Decision
 	// Epoch returns a new number whenever the rules change.
 	Epoch() uint32

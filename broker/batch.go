@@ -115,7 +115,7 @@ func (w *worker) continuesRun(p *packet.Publish, e *route.Entry[*session]) bool 
 		return true
 	}
 	// The topics differ. Even with the same subscribers, a ReadFilter or the history may treat them differently.
-	return e.SameList(&w.entry.Result) && !w.b.filters() && !(e.Forward && w.b.forwards.History.Load())
+	return e.SameList(&w.entry.Result) && !w.opts.checksReads() && !(e.Forward && w.b.forwards.History.Load())
 }
 
 // endRunBefore publishes the current run, because the next message p cannot join the run. If that ends the connection,

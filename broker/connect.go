@@ -305,6 +305,10 @@ func (c *conn) authenticate(auth Authenticator, r *AuthRequest) {
 	r.Will = u.Will
 	r.User = u.User
 	auth.Auth(r, func(a AuthAnswer) {
+		if a.Code == packet.Success && a.Reason+a.Detail != "" {
+			a.Code = packet.NotAuthorized
+			a.Detail = cmp.Or(a.Detail, "the Authenticator gave a Reason but no Code; to admit a client, leave Reason empty")
+		}
 		u.answer.Store(&a)
 		c.signal(sigAuthenticated)
 	})
@@ -406,13 +410,13 @@ func (c *conn) authorizeWill(w *worker) error {
 	return nil
 }
 
-// refuseOtherUser refuses the client if another user is connected with its client identifier.
+// refuseOtherUser refuses the client if another user is connected with its client identifier, or has reserved it.
 func (c *conn) refuseOtherUser(w *worker) error {
 	u := c.connect
 	if c.b.registry.ownedByOther(u.id, c.userTag(w)) {
 		return c.refuseIdentifier(w)
 	}
-	return nil
+	return c.refuseReservedID(w)
 }
 
 // userTag returns the tag of the client's user name; see Broker.userTag.

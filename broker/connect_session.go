@@ -309,8 +309,8 @@ func (c *conn) attach(w *worker, s *session) {
 		w.answerAck(packet.PUBREL, c.ver, id, packet.Success)
 	})
 	s.permission = c.newReadPermission(w)
-	if len(u.resends) > 0 {
-		s.permission = &readPermission{resends: u.resends}
+	if len(u.resends) > 0 && s.permission != nil { // Reload may have replaced the Authorizer
+		s.permission.resends = u.resends
 	}
 	s.io = c.io
 	s.since = w.now

@@ -26,15 +26,16 @@ type Client struct {
 	Version packet.Version
 
 	io             *transport.Conn
-	meter          *meter // nil until it is needed; guarded by the lock of the client's session
-	authorizerDone func() // called when an Authorizer that answered Later knows more
+	tls            *tls.ConnectionState // for a Client without io
+	meter          *meter               // nil until it is needed; guarded by the lock of the client's session
+	authorizerDone func()               // called when an Authorizer that answered Later knows more
 }
 
 // TLS returns the state of the client's TLS connection, including its certificate. It returns nil without TLS, and in
 // Options.OnPublish for a will, whose connection is already closed.
 func (c *Client) TLS() *tls.ConnectionState {
 	if c.io == nil {
-		return nil
+		return c.tls
 	}
 	return c.io.TLS()
 }

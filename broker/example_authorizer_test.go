@@ -10,8 +10,7 @@ import (
 	"github.com/myelin-mqtt/myelin/client"
 )
 
-// ownFolder is an Authorizer that lets each user publish and subscribe below users/NAME/. To allow all
-// topics except some, use a ReadFilter.
+// ownFolder is an Authorizer that lets each user publish and subscribe below users/NAME/.
 type ownFolder struct{}
 
 func (ownFolder) Access(q *broker.AccessRequest, _ func()) broker.Decision {

@@ -21,7 +21,7 @@ func (hideSecrets) Access(q *broker.AccessRequest, _ func()) broker.Decision {
 	return broker.Allow
 }
 
-// Filters makes the broker check each delivery. Without this method, a subscriber of # would receive the secrets.
+// Filters makes the broker check each delivery, with the action Receive.
 func (hideSecrets) Filters() bool { return true }
 
 // Epoch is constant, because the rules never change.

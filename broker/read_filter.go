@@ -5,14 +5,16 @@ import (
 	"slices"
 	"strings"
 
+	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/topic"
 )
 
 // ReadFilter is an Authorizer that can withhold individual messages from a subscriber. While its Filters method returns
 // true, the broker calls Access with the action Receive before each delivery, and drops denied messages. While Filters
 // returns false, the broker makes that call in one case only: before resending an unacknowledged message that no longer
-// matches any subscription.
+// matches any subscription. Return false only if Access denies every filter that could match a forbidden topic.
 //
 // While Filters returns true, a client whose will is denied connects without its will. Otherwise the client is refused.
 type ReadFilter interface {
@@ -59,17 +61,25 @@ const (
 // readCheck is what a worker needs to check who may read one message.
 type readCheck struct {
 	on    bool   // the Authorizer filters messages
+	plain bool   // it is no ReadFilter, so it is asked only about what wildcards deliver
 	rules uint32 // the epoch of its rules
 	topic uint64 // hash of the topic; the lowest bit is 0
 }
 
 // readCheckFor prepares mayRead for the messages of a topic.
 func (w *worker) readCheckFor(topic []byte) readCheck {
-	f := w.opts.readFilter
-	if f == nil || !f.Filters() {
+	if !w.opts.checksReads() {
 		return readCheck{}
 	}
-	return readCheck{true, f.Epoch(), maphash.Bytes(w.b.registry.seed, topic)&^1 | 2}
+	return readCheck{true, w.opts.readFilter == nil, w.opts.Authorizer.Epoch(), maphash.Bytes(w.b.registry.seed, topic)&^1 | 2}
+}
+
+// checksReads reports whether an allowed subscription can match messages that its client may not read.
+func (o *Options) checksReads() bool {
+	if f := o.readFilter; f != nil {
+		return f.Filters()
+	}
+	return o.Authorizer != nil
 }
 
 // mayReadLocked reports whether the client of a session may read a topic. check is the result of readCheckFor for that
@@ -77,6 +87,9 @@ func (w *worker) readCheckFor(topic []byte) readCheck {
 func (w *worker) mayReadLocked(s *session, topic []byte, check readCheck) bool {
 	if !check.on || s.liveState == nil || s.permission == nil || s.permission.who == nil {
 		return true // if it is not known who the client is, pump asks when it connects
+	}
+	if check.plain && s.subscribesExactly(string(topic)) {
+		return true
 	}
 	r := s.permission
 	if r.rules != check.rules {
@@ -93,12 +106,34 @@ func (w *worker) mayReadLocked(s *session, topic []byte, check readCheck) bool {
 			return *x&1 != 0
 		}
 	}
-	answer := w.authorize(AccessRequest{Client: r.who, Action: Receive, Topic: string(topic)}, func() {})
+	question := AccessRequest{Client: r.who, Action: Receive, Topic: string(topic)}
+	if check.plain {
+		question.Action = Subscribe // it may not know Receive
+	}
+	answer := w.authorize(question, func() {})
+	if check.plain && answer.undecided() != nil {
+		w.b.log.Warn("message withheld from a wildcard subscription, because the Authorizer has not decided its topic",
+			"client", r.who.ID, "topic", question.Topic,
+			"hint", "if it denies every filter that could match a forbidden topic, give it a method Filters that returns false")
+		w.b.stats.DeniedSubscriptions.Add(1)
+		return false
+	}
 	allowed := answer.decision == Allow
 	if !answer.once {
 		r.remember(check.topic, allowed)
 	}
 	return allowed
+}
+
+// subscribesExactly reports whether the session subscribes to a topic without a wildcard. The caller holds s.mu.
+func (s *session) subscribesExactly(name string) bool {
+	if s.subs.Find(name) != nil {
+		return true
+	}
+	return s.member && slices.ContainsFunc(s.subs.All(), func(x sess.Subscription) bool {
+		f, _ := topic.ParseFilter(x.Filter()) // it has been parsed before
+		return f.Filter == name
+	})
 }
 
 // mayRead is mayReadLocked for a caller that does not hold s.mu.
@@ -154,10 +189,14 @@ func (r *readPermission) remember(topic uint64, allowed bool) {
 // newReadPermission returns an empty cache of the client's read permissions. It returns nil if neither new nor resent
 // messages have to be checked with the Authorizer. The caller holds c.s.mu.
 func (c *conn) newReadPermission(w *worker) *readPermission {
-	if f := w.opts.readFilter; f == nil || (!f.Filters() && !c.s.out.Send.Pending()) {
+	if !w.opts.checksReads() && (w.opts.readFilter == nil || !c.s.out.Send.Pending()) {
 		return nil
 	}
-	return &readPermission{who: c.sharedClient().withoutConnection()}
+	who := c.sharedClient().withoutConnection()
+	if w.opts.readFilter == nil { // the Authorizer gets the action Subscribe, for which it may need the certificate
+		who.tls = c.io.TLS()
+	}
+	return &readPermission{who: who}
 }
 
 // updateReadPermission is called when the client's user name or the access rules may have changed.
@@ -175,7 +214,7 @@ func (a *liveState) inProcess() localReader {
 	return a.permission.local
 }
 
-// filters reports whether the Authorizer has to be asked before each delivery.
+// filters reports whether a ReadFilter has to be asked before each delivery.
 func (b *Broker) filters() bool {
 	f := b.options().readFilter
 	return f != nil && f.Filters()

@@ -22,7 +22,7 @@ func (w *worker) mayResend(s lockedSession, m *packet.Publish, group uint32) boo
 	if s.permission == nil {
 		return false
 	}
-	if s.permission.who == nil {
+	if s.permission.who == nil || w.opts.readFilter == nil {
 		return s.permission.resends[string(m.Topic())]
 	}
 	q := AccessRequest{Client: s.permission.who, Action: Receive, Topic: string(m.Topic())}

@@ -125,6 +125,15 @@ func (s *Stored) refusalReason(name, method string, c *broker.Client) string {
 	return ""
 }
 
+// ReservedFor returns the stored user who is bound to a client identifier. It returns "" if there is none, or if
+// username is bound to it too. The broker asks after each login.
+func (auth *Authenticator) ReservedFor(clientID, username string) string {
+	if u := auth.stored.user(username); u != nil && u.ClientID == clientID {
+		return ""
+	}
+	return auth.stored.Table.BoundTo(clientID)
+}
+
 // bars reports whether method may no longer authenticate name because a stored user of that name was removed.
 func (s *Stored) bars(name, method string) bool {
 	if s.Table == nil {

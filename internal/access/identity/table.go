@@ -32,6 +32,7 @@ type Table struct {
 	gone     sync.Map // the version of each record with a GoneKey
 	removals sync.Map // *Removal by name
 	unshown  sync.Map // the version of each record with an UnshownKey, by batch
+	bindings bindings
 	version  atomic.Uint64
 	chosen   atomic.Pointer[string] // see ChosenPassword
 
@@ -41,6 +42,7 @@ type Table struct {
 // NewTable returns an empty table.
 func NewTable() *Table {
 	t := &Table{seed: maphash.MakeSeed(), profiles: map[string]*Profile{}}
+	t.bindings.users = map[string][]string{}
 	for i := range t.shards {
 		t.shards[i].resize(4)
 	}
@@ -235,6 +237,7 @@ func (t *Table) setUser(name string, u *User) (effect Effect) {
 	s.mu.Lock()
 	old := s.set(hash, name, u)
 	s.mu.Unlock()
+	t.bindings.replace(old, u)
 	if u != nil && u.Password != "" && !IsFastHash(u.Password) {
 		t.chosen.Store(new(u.Password))
 	}
