@@ -12,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+	"weak"
 
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
@@ -89,6 +90,8 @@ type Authenticator struct {
 	stored      Stored
 	keepMissing atomic.Int64 // Options.KeepMissing
 
+	supervisorLogins supervisorLogins
+
 	mu         sync.Mutex // held while methods or files change; guards the fields below
 	lastFaults string     // the last errors that Reload returned or Watch logged
 }
@@ -146,6 +149,7 @@ func newAuthenticator(o Options) *Authenticator {
 		key:        make([]byte, 32),
 		counts:     map[string]*[verdicts]atomic.Uint64{},
 	}
+	auth.supervisorLogins.all = map[[32]byte]weak.Pointer[supervisorLogin]{}
 	_, _ = rand.Read(auth.key) // it never fails
 	for _, n := range append(Names(), noMethod) {
 		auth.counts[n] = new([verdicts]atomic.Uint64)
@@ -237,13 +241,16 @@ func (auth *Authenticator) faultsChanged(err error) bool {
 // checkInterval is the time between two checks for changed files.
 const checkInterval = 2 * time.Second
 
-// Watch reloads the authentication files whenever they change, until ctx is done. After loading new users or token keys
-// it invokes the callback, so that the caller can check whether connected clients are still allowed.
+// Watch reloads the authentication files whenever they change, until ctx is done. After loading new users or token
+// keys, or when Home Assistant has withdrawn a login, it invokes the callback, so that the caller can check whether
+// connected clients are still allowed.
 func (auth *Authenticator) Watch(ctx context.Context, changed func()) {
 	for range clock.AlignedTicks(ctx.Done(), checkInterval) {
 		before := auth.files()
 		auth.reloadChanged()
-		if auth.files() != before {
+		auth.recheckLogins()
+		hasRefusal := auth.supervisorLogins.hasRefusal.Swap(false)
+		if hasRefusal || auth.files() != before {
 			changed()
 		}
 	}

@@ -56,6 +56,13 @@ func (c *cache[V]) get(key [32]byte) (none V) {
 	return none
 }
 
+// forget removes a decision.
+func (c *cache[V]) forget(key [32]byte) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.all, key)
+}
+
 // put caches a decision. The parameter keep says for how long. If the cache is full, arbitrary entries are evicted.
 //
 // put also removes expired entries periodically. They should not linger in memory, because their digests are easier to

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"runtime"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -26,7 +27,8 @@ const TokenMethod = "OAUTH2-JWT"
 // JWTOptions configure which tokens are valid, and which claims are used.
 type JWTOptions struct {
 	// File, or list of files, with the token signing keys: PEM public keys or certificates, a JWK or JWK set, or a
-	// secret of at least 32 bytes. The files are reloaded when they change.
+	// secret of at least 32 bytes. A secret that every user of the machine can read is used only if `algorithms` names
+	// HS256, HS384 or HS512. The files are reloaded when they change.
 	Keys []string `key:"keys,file"`
 	// URL of a JWK set, `http://` or `https://`. Requires `audience`. Keys stay in use while the server is unreachable.
 	URL string `key:"url" check:"web"`
@@ -101,6 +103,9 @@ func (m *jwt) read() (take func(), err error) {
 			continue
 		}
 		keys, err := parseTokenKeys(text)
+		if err == nil && keys[0].bare {
+			err = m.checkBareSecret(f)
+		}
 		if err != nil {
 			faults = append(faults, fault.Fault{Where: f.Name, What: err.Error(), Hint: fault.Of(err)[0].Hint})
 			continue
@@ -120,6 +125,17 @@ func (m *jwt) read() (take func(), err error) {
 			m.log.Warn("every user of this machine can read the secret that signs tokens", "file", name)
 		}
 	}, nil
+}
+
+// checkBareSecret returns an error unless the operator has shown that a file in no known format is a secret. It may as
+// well be a raw public key, with which everybody could then sign tokens. A list of algorithms decides whether secrets
+// are used. Without one, the file has to be private. Windows has no file modes that could tell.
+func (m *jwt) checkBareSecret(f *follow.File) error {
+	if len(m.o.Algorithms) > 0 || !f.Open() || runtime.GOOS == "windows" {
+		return nil
+	}
+	return fault.New("the file is neither PEM nor a JWK, and every user of this machine can read it",
+		"if it is a shared secret, write `algorithms: [HS256]` in section jwt; if it is a public key, convert it to PEM")
 }
 
 // changed implements fileMethod.
@@ -350,7 +366,11 @@ func (m *jwt) claims(r *request, payload []byte, now time.Time) (x answer, err e
 	if err != nil {
 		return x, fmt.Errorf("claim %s: %w", m.o.Roles, err)
 	}
-	if x.grant, err = acl.ParseGrantWithRoles("token", c[m.o.Rules], roles); err != nil {
+	rules := c[m.o.Rules]
+	if rules == nil && m.o.Rules != "" { // a client without rules of its own would have full access if there is no ACL
+		rules = []byte("[]")
+	}
+	if x.grant, err = acl.ParseGrantWithRoles("token", rules, roles); err != nil {
 		return x, fmt.Errorf("claim %s: %w", strings.TrimSpace(m.o.Rules+" "+m.o.Roles), err)
 	}
 	x.verdict = yes

@@ -197,8 +197,8 @@ func TestClaims(t *testing.T) {
 		if a.Code == packet.Success && (a.Username != "ada" || a.Expires.Before(time.Now())) {
 			t.Errorf("case %d: got %+v, want user ada and an expiry in the future", i, a)
 		}
-		if _, granted := a.Grant.(*acl.Policy); granted != (x.claims["acl"] != nil && x.why == "") {
-			t.Errorf("case %d: got grant %v, want a grant exactly if a valid token has rules", i, a.Grant)
+		if _, granted := a.Grant.(*acl.Policy); granted != (x.why == "") {
+			t.Errorf("case %d: got grant %v, want a grant exactly if the token is valid", i, a.Grant)
 		}
 	}
 	for _, token := range []string{

@@ -13,6 +13,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"net/http"
 	"regexp"
 	"slices"
 	"strings"
@@ -32,6 +33,7 @@ type tokenKey struct {
 	key  any // public, or a secret
 
 	fetched bool // it comes from a URL
+	bare    bool // a secret whose file does not say that it is one
 }
 
 // allAlgorithms returns the supported signature algorithms.
@@ -89,12 +91,21 @@ func parseTokenKeys(file []byte) ([]tokenKey, error) {
 		return parsePEM(text)
 	case isPublic(file), isPublic(text): // as a secret, it would let everybody sign tokens
 		return nil, fault.New("the public key is not PEM", "convert it to PEM, which has lines with BEGIN and END, and save it as UTF-8")
+	case isWebPage(trimmed):
+		return nil, fault.New("the file is a web page, not a key", "download the key itself, or set jwt.url to the issuer's JWK set")
 	}
 	k, err := newTokenKey(bytes.TrimSuffix(bytes.TrimSuffix(file, []byte("\n")), []byte("\r")))
 	if err != nil {
 		return nil, fault.New(err.Error(), "generate one with `openssl rand -hex 32`")
 	}
+	k.bare = true
 	return []tokenKey{k}, nil
+}
+
+// isWebPage reports whether text is HTML or XML, as when a download has saved an error or a login form.
+func isWebPage(text []byte) bool {
+	kind, _, _ := strings.Cut(http.DetectContentType(text), ";")
+	return kind == "text/html" || kind == "text/xml"
 }
 
 // jsonObject matches the start of a JSON object. It distinguishes a JWK from a secret that happens to start with a
@@ -207,9 +218,23 @@ func parseJWKs(text []byte, secrets bool) ([]tokenKey, error) {
 	return keys, nil
 }
 
+// withoutCertificates removes the members of a JWK that describe its certificate [RFC 7517, 4.6 to 4.9]. The broker
+// does not use them, and the library would refuse the key if it cannot parse one.
+func withoutCertificates(jwk []byte) []byte {
+	var members map[string]json.RawMessage
+	if json.Unmarshal(jwk, &members) != nil {
+		return jwk // the library names the error
+	}
+	for _, name := range []string{"x5c", "x5t", "x5t#S256", "x5u"} {
+		delete(members, name)
+	}
+	jwk, _ = json.Marshal(members) // they have been decoded
+	return jwk
+}
+
 func parseJWK(raw []byte, secrets bool) (k tokenKey, err error) {
 	var j jose.JSONWebKey
-	if err := j.UnmarshalJSON(raw); err != nil {
+	if err := j.UnmarshalJSON(withoutCertificates(raw)); err != nil {
 		return k, err
 	}
 	if _, symmetric := j.Key.([]byte); symmetric && !secrets {

@@ -3,8 +3,15 @@ package auth
 import (
 	"encoding/base64"
 	"encoding/hex"
+	"os"
+	"runtime"
 	"strings"
 	"testing"
+
+	"github.com/go-jose/go-jose/v4"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/access/acl"
 )
 
 // widen appends zeros to each character, which gives little-endian UTF-16 or UTF-32.
@@ -53,5 +60,50 @@ func TestSecretsKeepTheirBytes(t *testing.T) {
 				t.Errorf("%.20q: %v", want, err)
 			}
 		}
+	}
+}
+
+func TestABareSecretNeedsEvidence(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("no file modes")
+	}
+	const page = "\uFEFF<!DOCTYPE html>\n<title>Sign in to the identity provider</title>"
+	for _, x := range []struct {
+		text       string
+		mode       os.FileMode
+		algorithms []string
+		want       string // "": no error
+	}{
+		{macKey, 0o600, nil, ""},
+		{macKey, 0o644, []string{"HS256"}, ""},
+		{macKey, 0o644, nil, "neither PEM nor a JWK"},
+		{`{"kty": "oct", "k": "` + macKey + `"}`, 0o644, nil, ""},
+		{page, 0o600, []string{"HS256"}, "a web page"},
+	} {
+		file := write(t, "key", x.text)
+		if err := os.Chmod(file, x.mode); err != nil {
+			t.Fatal(err)
+		}
+		err := Check(Options{Methods: []string{JWT}, JWT: JWTOptions{Keys: []string{file}, Algorithms: x.algorithms}})
+		if (err == nil) != (x.want == "") || (err != nil && !strings.Contains(err.Error(), x.want)) {
+			t.Errorf("%.20q, mode %o, algorithms %v: got %v, want %q", x.text, x.mode, x.algorithms, err, x.want)
+		}
+	}
+}
+
+func TestTheCertificateOfAJWKIsIgnored(t *testing.T) {
+	const jwk = `{"kty": "OKP", "crv": "Ed25519", "x": "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo", "x5c": ["AAAA"], "x5t": "?"}`
+	if keys, err := parseJWKs([]byte(`{"keys": [`+jwk+`]}`), false); len(keys) != 1 {
+		t.Errorf("got %v and %v, want one key", keys, err)
+	}
+}
+
+func TestATokenWithoutItsRulesAllowsNothing(t *testing.T) {
+	o := JWTOptions{Keys: []string{write(t, "key", macKey)}, Username: "sub", Rules: "acl"}
+	g, _ := open(t, Options{Methods: []string{JWT}, JWT: o})
+	a := loginWithToken(g, sign(t, jose.HS256, []byte(macKey), "", ada()))
+	q := &broker.AccessRequest{Client: &broker.Client{Username: a.Username, Grant: a.Grant}, Topic: "locks/door"}
+	if got := acl.NewAuthorizer(nil).Access(q, nil); a.Code.Failed() || got != broker.Deny {
+		t.Errorf("got the login %v and the decision %v, want success and Deny", a.Code, got)
 	}
 }

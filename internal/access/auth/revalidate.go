@@ -27,6 +27,7 @@ type (
 // still be valid.
 //
 // An HTTP authentication service is not asked again. The service can instead set an expiry time in its original answer.
+// Home Assistant cannot; see supervisor_logins.go.
 func (auth *Authenticator) StillValid(c *broker.Client) bool {
 	d := auth.now.Load()
 	chain := d.methodsOf(c.Listener)
@@ -60,6 +61,8 @@ func (auth *Authenticator) StillValid(c *broker.Client) bool {
 	case byService:
 		_, delegated := c.Grant.(*acl.Delegation)
 		return has(Service) && delegated == (d.topicService() != nil)
+	case *supervisorLogin:
+		return has(Service) && d.topicService() == nil && !by.refused.Load()
 	case byOwn:
 		return true
 	}

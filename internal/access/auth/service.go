@@ -39,7 +39,8 @@ type ServiceOptions struct {
 	// "server busy".
 	Requests int `key:"requests" default:"32" range:"1..10000"`
 	// Maximum time to cache a response, if the service allows caching. With `emqx`: how long a connection caches a
-	// response about a topic, unless the service is unavailable. 0: no caching.
+	// response about a topic, unless the service is unavailable. With `home-assistant`: also how often the logins of
+	// connected clients are checked again, at most once a minute. 0: no caching.
 	Cache time.Duration `key:"cache" default:"5m" range:"0..24h"`
 
 	// Body and TopicBody are the requests to URL and TopicURL in the protocol emqx.
@@ -164,7 +165,7 @@ func (s *service) check(r *request, done func(answer)) {
 	body, _ := json.Marshal(s.question(r)) // strings and booleans always encode
 	key := s.cache.key(body)
 	if a := s.cache.get(key); a.verdict != undecided {
-		done(a)
+		done(s.keepLogin(a, r.user, body))
 		return
 	}
 	s.logins.post(*s.header.Load(), body, false, func(text []byte, err error) {
@@ -174,7 +175,7 @@ func (s *service) check(r *request, done func(answer)) {
 			return
 		}
 		s.cache.put(key, a, min(keep, s.o.Cache))
-		done(a)
+		done(s.keepLogin(a, r.user, body))
 	})
 }
 

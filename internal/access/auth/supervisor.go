@@ -46,7 +46,7 @@ func (s *service) readSupervisor(text []byte, err error) (a answer, keep time.Du
 		return a, 0, err
 	}
 	grant, err := acl.ParseGrantWithRoles("service", []byte(supervisorRules), nil)
-	return answer{verdict: yes, proof: byService{}, grant: grant}, s.o.Cache, err
+	return answer{verdict: yes, grant: grant}, s.o.Cache, err
 }
 
 // refusalReason returns why a user may not connect even though method accepted the credentials. It returns "" if the

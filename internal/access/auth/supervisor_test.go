@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -88,10 +89,47 @@ func TestNoSpellingBypassesAStoredUser(t *testing.T) {
 			t.Errorf("%q: got %v, want success to be %v", x.name, a.Code, x.want)
 		}
 	}
-	connected := &broker.Client{ID: "c", Username: "Bob", Proof: byService{}}
+	connected := &broker.Client{ID: "c", Username: "Bob", Proof: new(supervisorLogin)}
 	before := g.StillValid(connected)
 	add("bob")
 	if after := g.StillValid(connected); !before || after {
 		t.Errorf("Bob is valid: got %v before bob was added and %v after, want true and false", before, after)
 	}
+}
+
+func TestAUserDeletedInHomeAssistantIsDisconnected(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, log := open(t, Options{Methods: []string{Service}, Service: ServiceOptions{
+			URL: supervisorURL, Protocol: supervisorProtocol, Timeout: time.Second, Requests: 2, Cache: 5 * time.Minute,
+		}})
+		var answer switchedAnswer
+		answer.Store(&fixedAnswer{http.StatusOK, `{"result": "ok"}`})
+		g.web.client.Transport = &answer
+		phone := &broker.Client{ID: "phone", Username: "ada"}
+		phone.Proof = ask(g, &broker.AuthRequest{Client: phone, Password: []byte("p")}).Proof
+		var disconnected atomic.Bool
+		go g.Watch(t.Context(), func() { disconnected.Store(!g.StillValid(phone)) })
+		for _, x := range []struct {
+			fixedAnswer
+			want bool
+		}{
+			{fixedAnswer{http.StatusOK, `{"result": "ok"}`}, false},
+			{fixedAnswer{http.StatusBadGateway, ``}, false},
+			{fixedAnswer{http.StatusBadRequest, `{"message": "System is not ready with state: setup"}`}, false},
+			{fixedAnswer{http.StatusUnauthorized, ``}, true},
+		} {
+			answer.Store(&x.fixedAnswer)
+			time.Sleep(5*time.Minute + 3*checkInterval)
+			if got := disconnected.Load(); got != x.want || g.StillValid(phone) == x.want {
+				t.Errorf("status %d: got disconnected %t, want %t\n%s", x.status, got, x.want, log)
+			}
+		}
+	})
+}
+
+// switchedAnswer is a Supervisor whose answer a test can change at any time.
+type switchedAnswer struct{ atomic.Pointer[fixedAnswer] }
+
+func (a *switchedAnswer) RoundTrip(r *http.Request) (*http.Response, error) {
+	return a.Load().RoundTrip(r)
 }
