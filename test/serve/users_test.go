@@ -15,6 +15,7 @@ import (
 	"github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/internal/access/auth"
 	"github.com/myelin-mqtt/myelin/internal/base/background"
+	"github.com/myelin-mqtt/myelin/internal/cluster/mesh"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 	"github.com/myelin-mqtt/myelin/internal/server/daemon"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -75,6 +76,8 @@ func newSite(t *testing.T, size int) *site {
 		}
 		join = append(join, address)
 	}
+	secret := filepath.Join(t.TempDir(), "cluster.secret")
+	must(os.WriteFile(secret, []byte(mesh.NewSecret()), 0o600))
 	for i := range size {
 		n := &siteNode{users: filepath.Join(t.TempDir(), "users"), stop: func() {}}
 		settings := map[string]string{
@@ -83,6 +86,7 @@ func newSite(t *testing.T, size int) *site {
 		}
 		if size > 1 {
 			settings["cluster-name"], settings["cluster-listen"], settings["join"] = fmt.Sprint("n", i), join[i], strings.Join(join, ",")
+			settings["cluster-secret-file"] = secret
 		}
 		for name, value := range settings {
 			n.flags = append(n.flags, config.Flag{Name: name, Value: value})

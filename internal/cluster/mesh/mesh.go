@@ -19,6 +19,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"log/slog"
+	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -62,6 +63,7 @@ type Mesh struct {
 	logger  *slog.Logger
 	server  *server.Server
 	roster  *roster
+	ipv4    net.Listener // the cluster port, unless NATS has opened it; see ipv4.go
 
 	affiliation affiliation
 	congestion  congestion
@@ -182,6 +184,9 @@ func (m *Mesh) fail(err error) {
 
 func (m *Mesh) stop() {
 	m.cancel()
+	if m.ipv4 != nil {
+		_ = m.ipv4.Close() // it fails only if it is closed
+	}
 	if m.server != nil {
 		shutDown(m.server)
 	}

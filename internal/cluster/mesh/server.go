@@ -102,8 +102,14 @@ func withHost(address, replacement string) string {
 // start runs the server, connects to it, and begins to watch the cluster.
 func (m *Mesh) start(ctx context.Context) error {
 	m.password = rand.Text()
+	if err := m.listenOnIPv4(); err != nil {
+		return err
+	}
 	if err := m.runServer(ctx); err != nil {
 		return err
+	}
+	if m.ipv4 != nil {
+		m.workers.Go(m.acceptRoutes)
 	}
 	if err := m.connect(m.password); err != nil {
 		return fmt.Errorf("start the cluster node: %w", err)
@@ -188,6 +194,9 @@ func (m *Mesh) serverOptions(password string) (*server.Options, error) {
 			WriteDeadline:  10 * time.Second,
 			WriteTimeout:   server.WriteTimeoutPolicyClose,
 		},
+	}
+	if m.ipv4 != nil {
+		o.Cluster.Host = "::1"
 	}
 	if o.Cluster.Advertise == "" && !allInterfaces(host) {
 		// NATS would announce the source address of its connections, on which this node may not listen.

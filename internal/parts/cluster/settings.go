@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/myelin-mqtt/myelin/internal/access/auth"
 	"github.com/myelin-mqtt/myelin/internal/access/certs"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/readable"
@@ -26,8 +27,8 @@ var documentation string
 
 // Settings make the broker a node of a cluster.
 type Settings struct {
-	// Address to listen on for other nodes, such as `:7883`; see docs/tasks/cluster.md. A non-loopback address requires
-	// `secret_file` or certificates. Empty: the broker runs standalone.
+	// Address to listen on for other nodes, such as `:7883`; see docs/tasks/cluster.md. `secret_file` or certificates
+	// are required, except on loopback if there are no logins and no ACL. Empty: the broker runs standalone.
 	Listen string `key:"listen" check:"address"`
 	// Comma-separated cluster addresses of the nodes, as `host:port`. May include this node.
 	Join []string `key:"join" name:"join" check:"addresses"`
@@ -117,6 +118,10 @@ func check(c config.Config, _ []string, log *slog.Logger) error {
 	if err == nil {
 		_, err = meshOptions(c, files)
 	}
+	if own.SecretFile == "" && own.Cert == "" && restrictsClients(c) {
+		err = errors.Join(err, fault.New("the cluster needs a secret, or any local user could join it and bypass logins and the ACL",
+			"run `myelin cluster secret FILE`, stop all nodes, and start each with --cluster-secret-file FILE"))
+	}
 	if slices.ContainsFunc(c.Listeners, func(l config.Listener) bool { return strings.HasSuffix(l.URL, "://"+own.Listen) }) {
 		err = errors.Join(err, fault.New("cluster.listen conflicts with a listener", "give the cluster its own port, such as 7883"))
 	}
@@ -125,6 +130,15 @@ func check(c config.Config, _ []string, log *slog.Logger) error {
 		err = errors.Join(err, fault.WithHint(tooLarge, "lower the setting"))
 	}
 	return err
+}
+
+// restrictsClients reports whether any client has to log in, or is subject to an ACL.
+func restrictsClients(c config.Config) bool {
+	logins := slices.DeleteFunc(auth.Names(), func(method string) bool { return method == auth.Anonymous })
+	checksCertificates := func(l config.Listener) bool {
+		return l.NamesUsers() || (l.TLS != nil && l.TLS.ClientCerts == "required")
+	}
+	return c.StoredUsers || c.UsesMethod(logins...) || slices.ContainsFunc(c.Listeners, checksCertificates) || c.Authorization.Policy != ""
 }
 
 // openCertificates loads the node's certificate files. It returns nil if none are configured.
