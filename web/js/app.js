@@ -392,7 +392,7 @@ async function meet() {
       refused = isSession(token.get())
         ? 'Your session has ended. Log in again.'
         : 'Unknown token. It may have been removed.'
-    await endLogins()
+    await Promise.all([endLogins(), deleteDatabases()])
     who = await send('GET', '/session').catch(() => ({
       role: 'open',
       healthy: false,

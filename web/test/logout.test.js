@@ -71,6 +71,22 @@ test('logging out', async (t) => {
     await showsAll(phone, 'Your session has ended.')
   })
 
+  await t.test('elsewhere deletes the keys for encrypted payloads', async () => {
+    await logIn(page, program)
+    const phone = await logPhoneIn(page)
+    const hasKeys = () =>
+      phone.evaluate(async () => (await indexedDB.databases()).some((it) => it.name === 'myelin-keys'))
+    await phone.evaluate(async () => {
+      const request = indexedDB.open('myelin-keys') // without HTTPS, the web UI cannot add keys itself
+      await new Promise((resolve) => request.addEventListener('success', resolve))
+      request.result.close()
+    })
+    assert.equal(await hasKeys(), true)
+    await logOut(page)
+    await showsAll(phone, 'Your session has ended.')
+    assert.equal(await hasKeys(), false)
+  })
+
   await t.test('leaves no published message and no secret, in any tab', async () => {
     await logInWith(page, staff)
     await openView(page, 'topics')
