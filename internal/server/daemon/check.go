@@ -34,7 +34,7 @@ func Check(cfg config.Config, parts []part.Part, env []string, warnings io.Write
 		err = auth.Check(o)
 	}
 	add(err)
-	add(checkSafeguards(cfg))
+	add(checkPublicListeners(cfg))
 	add(checkTokens(cfg.HTTP.Tokens))
 	add(checkLog(cfg.Log.File))
 	add(checkOptions(cfg))

@@ -101,6 +101,9 @@ func serve(ctx context.Context, p Process, c config.Config, load func() (config.
 	if err := Check(c, p.Parts, p.Env, io.Discard); err != nil {
 		return err
 	}
+	if err := checkRecord(c); err != nil {
+		return err
+	}
 	defer limitMemory(c, p.Env, os.DirFS("/"))()
 	warnBrokerOfSystem(log, c, p.Env, os.DirFS("/"))
 

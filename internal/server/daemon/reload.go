@@ -128,10 +128,8 @@ func (d *daemon) prepare(next config.Config) (u *update, err error) {
 	if err := Check(next, d.parts, d.Env, io.Discard); err != nil {
 		return nil, err
 	}
-	if err := checkKept(safeguardsOf(*d.Current.Load()), next, "the broker"); err != nil { // it may have no data directory
-		return nil, err
-	}
-	if err := d.checkSockets(next); err != nil {
+	running := safeguardsOf(*d.Current.Load()) // a broker without a data directory has no record
+	if err := cmp.Or(checkKept(running, next, "the broker"), checkRecord(next), d.checkSockets(next)); err != nil {
 		return nil, err
 	}
 	// What follows fails only if a file has changed since the check.

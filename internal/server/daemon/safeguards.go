@@ -45,17 +45,20 @@ func hasUnguardedListener(c config.Config) bool {
 	return slices.ContainsFunc(c.Listeners, func(l config.Listener) bool { return l.Unguarded(c) })
 }
 
-// checkSafeguards returns an error if c opens the broker although its user has not said so.
-func checkSafeguards(c config.Config) error {
+// checkPublicListeners returns an error if c opens the broker to other machines although its user has not said so.
+func checkPublicListeners(c config.Config) error {
 	var faults fault.Faults
 	for i, at := range c.Source.Listeners {
 		if l := c.Listeners[i]; !l.Local() && !mayBePublic(l, c) {
 			faults = append(faults, publicListener(at, l))
 		}
 	}
-	if len(faults) > 0 {
-		return faults
-	}
+	return faults.Err()
+}
+
+// checkRecord returns an error if c lacks a safeguard that its data directory has been served with. It is no part of
+// Check, because users also check single settings, and files that are meant for another machine.
+func checkRecord(c config.Config) error {
 	return checkKept(recordedSafeguards(c), c, "the data directory "+c.Data)
 }
 

@@ -20,6 +20,9 @@ import (
 func Warnings(c config.Config, parts []part.Part) fault.Faults {
 	rules, _ := loadRules(c) // Check has reported the errors
 	all := slices.Concat(emptyFile(c), openListeners(c), needlessPermission(c), doubtfulRules(c, rules), serviceWithoutTopics(c))
+	if c.Source.File != "" {
+		all = append(all, fault.Of(checkRecord(c))...)
+	}
 	for _, p := range parts {
 		if p.Warnings != nil {
 			all = append(all, p.Warnings(c)...)
@@ -37,7 +40,7 @@ func emptyFile(c config.Config) fault.Faults {
 }
 
 // openListeners returns a warning for each listener without authentication that other machines can reach, and that
-// checkSafeguards permits for another reason than allow_unauthenticated.
+// checkPublicListeners permits for another reason than allow_unauthenticated.
 func openListeners(c config.Config) (all fault.Faults) {
 	for i, at := range c.Source.Listeners {
 		if l := c.Listeners[i]; !l.Local() && l.Unguarded(c) && !c.AllowUnauthenticated {
