@@ -42,7 +42,7 @@ func (a *API) removeDevice(ctx context.Context, s *api.Server, in *removalIn) (D
 	if err != nil {
 		return DeviceRemoval{}, err
 	}
-	e, id, err := r.findForRemoval(&a.removed, in.Device)
+	e, id, err := r.findExactly(in.Device, &a.removed)
 	if err != nil {
 		return DeviceRemoval{}, err
 	}
@@ -82,26 +82,29 @@ func (a *API) removeDevice(ctx context.Context, s *api.Server, in *removalIn) (D
 	return x, nil
 }
 
-// findExactly looks up a device by its id, or by a name that no other device has. It returns nil if there is none.
-func (r *roster) findExactly(text string) (*entry, error) {
+// findExactly looks up a device by its id, or by a name that no other device has. A device that only an unfinished
+// removal still knows has the source dropped, so the id is returned too.
+func (r *roster) findExactly(text string, removals *removed.List) (_ *entry, id string, _ error) {
 	var named []*entry
 	for i := range r.all {
 		switch e := &r.all[i]; {
 		case e.source == dropped:
 		case e.id() == text:
-			return e, nil
+			return e, text, nil
 		case e.name == text || e.fullName() == text:
 			named = append(named, e)
 		}
 	}
-	switch len(named) {
-	case 0:
-		return nil, nil
-	case 1:
-		return named[0], nil
+	switch x := removals.Unfinished(text); {
+	case len(named) == 1:
+		return named[0], named[0].id(), nil
+	case len(named) == 0 && x != nil:
+		return &entry{name: text, source: dropped}, x.Device, nil
+	case len(named) == 0:
+		return nil, "", errNoDevice(text)
 	}
 	hint := "use an id, such as " + fault.Quote(named[0].id()) + " or " + fault.Quote(named[1].id())
-	return nil, api.Problem{Status: http.StatusConflict, Detail: "several devices have the name " + fault.Quote(text), Hint: hint}
+	return nil, "", api.Problem{Status: http.StatusConflict, Detail: "several devices have the name " + fault.Quote(text), Hint: hint}
 }
 
 // remove carries out a plan. b is nil in a monitor without a broker.
@@ -112,7 +115,10 @@ func (a *API) remove(ctx context.Context, b *broker.Broker, by accounts.Actor, p
 	}
 	first := removed.Record{Leaving: sorted(p.clients)}
 	if p.isAt(b) {
-		first.Plan = p.toResume()
+		first.Plan = &removed.Plan{
+			Device: p.id, Names: []string{p.device.name, p.device.fullName()}, Lasting: p.lasting,
+			Topics: sorted(p.Topics), Discovery: sorted(p.discovery), OwnDiscovery: sorted(p.ownDiscovery),
+		}
 	}
 	begun, err := a.removed.Add(ctx, removed.Change{Record: first, Audit: audit, Replaces: p.replaces})
 	if err != nil {

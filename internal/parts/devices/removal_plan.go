@@ -37,7 +37,7 @@ func sorted(s set) []string { return slices.Sorted(maps.Keys(s)) }
 // removalPlan is what the removal of a device deletes.
 type removalPlan struct {
 	*roster
-	device *entry // see findForRemoval
+	device *entry // see findExactly
 	id     string
 	rows   map[*entry]bool // the device, its clients, and the devices behind it
 
@@ -213,7 +213,7 @@ func (a *API) addMessages(ctx context.Context, b *broker.Broker, p *removalPlan)
 	}
 	a.keepOthersMessages(ctx, b, p)
 	if x := a.removed.Unfinished(p.id); x != nil {
-		p.addUnfinished(b, x)
+		p.addUnfinished(x.Remaining(b, removalTime))
 	}
 	for name := range p.Topics {
 		if strings.HasPrefix(name, tasmotaDiscovery) {
@@ -222,20 +222,30 @@ func (a *API) addMessages(ctx context.Context, b *broker.Broker, p *removalPlan)
 	}
 }
 
-// retainedTopics returns the topics whose retained messages are deleted silently. The device lists of zigbee2mqtt come
-// last, because a second attempt needs them.
-func (p *removalPlan) retainedTopics(b *broker.Broker) []string {
-	var others, lists []string
-	for _, name := range sorted(p.Topics) {
-		switch {
-		case p.discovery[name] || b.RetainedLevel(name).Message == nil:
-		case strings.HasSuffix(name, zigbee.ListTopic):
-			lists = append(lists, name)
-		default:
-			others = append(others, name)
+// addUnfinished adds the plan of an earlier attempt, which may have deleted the messages that its plan was made from.
+func (p *removalPlan) addUnfinished(x removed.Unfinished) {
+	p.replaces = x.Key
+	p.lasting = p.lasting || x.Lasting
+	for _, name := range x.Topics {
+		p.addTopic(name)
+	}
+	for _, name := range x.Discovery {
+		if !p.sharedTopics[name] {
+			p.discovery[name] = true
 		}
 	}
-	return append(others, lists...)
+	for _, name := range x.OwnDiscovery {
+		p.ownDiscovery[name] = true
+	}
+	for _, id := range x.Clients {
+		p.clients[id] = true
+		p.Names[id] = true
+	}
+}
+
+// retainedTopics returns the topics whose retained messages are deleted silently.
+func (p *removalPlan) retainedTopics(b *broker.Broker) []string {
+	return slices.DeleteFunc(sorted(p.Topics), func(name string) bool { return p.discovery[name] || b.RetainedLevel(name).Message == nil })
 }
 
 func eachRetained(b *broker.Broker, filter string, f func(*broker.RetainedInfo)) {

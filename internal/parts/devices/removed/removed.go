@@ -10,7 +10,6 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
-	"slices"
 	"sync"
 	"time"
 
@@ -33,24 +32,6 @@ type Record struct {
 	Plan *Plan `json:"plan,omitempty"`
 	// Lasting keeps the record forever, because the retained list of a gateway still names the device.
 	Lasting bool `json:"lasting,omitempty"`
-}
-
-// Plan lists what a removal is about to delete. It is stored, so the names in JSON must stay.
-type Plan struct {
-	Device       string   `json:"device"` // its id
-	Names        []string `json:"names"`
-	Topics       []string `json:"topics,omitempty"`
-	Discovery    []string `json:"discovery,omitempty"`
-	OwnDiscovery []string `json:"own_discovery,omitempty"` // see TopicOfOwner
-	Lasting      bool     `json:"lasting,omitempty"`       // for the final Record
-}
-
-// Unfinished is a removal that has only begun.
-type Unfinished struct {
-	Plan
-	Key     string // of its record
-	At      int64  // in Unix milliseconds
-	Clients []string
 }
 
 // TopicOfOwner returns the item of Record.Topics that covers only one owner's discovery message on a shared topic.
@@ -223,19 +204,6 @@ func (l *List) Last(user, client, topic string) int64 {
 func (l *List) Covers(user, client, topic string, millis int64) bool {
 	at := l.Last(user, client, topic)
 	return at != 0 && millis <= at
-}
-
-// Unfinished returns the latest unfinished removal of the device with this id or name, or nil.
-func (l *List) Unfinished(device string) (latest *Unfinished) {
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	for _, r := range l.records {
-		x := r.unfinished
-		if x != nil && (x.Device == device || slices.Contains(x.Names, device)) && (latest == nil || x.At > latest.At) {
-			latest = x
-		}
-	}
-	return latest
 }
 
 // IsLeaving reports whether a client is being removed now.
