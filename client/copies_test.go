@@ -62,7 +62,7 @@ func TestCopies(t *testing.T) {
 		{"No Local", true, subs{all, noLocal}, []sent{to("own", 1), to("x", 1), to("x", 2)}, "Aown Ax Bx"},
 		{"shared", true, subs{all, client.Filter("$share/g/a/b", 1)}, []sent{to("x", 1), to("y", 1), to("y", 2)}, "Ax Ay By"},
 		{"retained for a new subscription", true, subs{all, exact}, []sent{retained("x", 2)}, "Bx"},
-		{"Retain As Published", true, subs{all, asPublished}, []sent{retained("x", 2), to("x", 1), to("y", 1), retained("y", 2)}, "Bx Ax Ay By"},
+		{"as published", true, subs{all, asPublished}, []sent{retained("x", 2), to("x", 1), to("y", 1), retained("y", 2)}, "Bx Ax Ay By"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
