@@ -20,8 +20,9 @@ import (
 const (
 	bridgePrefix = "$SYS/broker/connection/"
 	bridgeSuffix = "/state"
-	// maxBridges limits the number of states, because clients may use any identifier.
-	maxBridges = 1024
+	// The number of states is limited, because clients may use any identifier. The limit follows the memory.
+	leastBridges = 1024
+	bridgeBudget = 32 << 10 // bytes of memory for each state
 )
 
 // isBridgeState reports whether a topic and a payload are a valid connection state of the bridge with this client
@@ -52,7 +53,7 @@ func (w *worker) setBridgeState(p *packet.Publish) bool {
 	name := string(p.Topic())
 	if _, known := w.b.sys.Get(name); !known {
 		n := w.b.bridges.Add(1)
-		if n > maxBridges {
+		if int(n) > w.opts.burstMemory.Entries(leastBridges, bridgeBudget) {
 			w.b.bridges.Add(-1)
 			return false
 		}

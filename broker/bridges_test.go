@@ -115,7 +115,7 @@ func TestBridgeWithDeniedState(t *testing.T) {
 // TestBridgeStatesAreBounded checks that many client identifiers do not fill the memory with states.
 func TestBridgeStatesAreBounded(t *testing.T) {
 	t.Parallel()
-	r := start(t, Options{SysInterval: -1})
+	r := start(t, Options{SysInterval: -1, MaxMemory: 4 << 30})
 	say := func(id string) packet.Reason {
 		p := r.client(id)
 		p.send(pub(packet.Message{Topic: fmt.Sprintf(stateAt, id), Payload: []byte("1"), QoS: 1, Retain: true}, 1))
@@ -123,7 +123,7 @@ func TestBridgeStatesAreBounded(t *testing.T) {
 		p.c.Close()
 		return code
 	}
-	r.bridges.Store(maxBridges - 1)
+	r.bridges.Store(100*leastBridges - 1) // the limit with this much memory
 	if code := say("last"); code != packet.Success {
 		t.Errorf("got %v, want Success", code)
 	}
