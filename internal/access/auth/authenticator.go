@@ -25,7 +25,7 @@ type Options struct {
 	// file; `scram`: the same, using SCRAM-SHA-256; `jwt`: a token, see section `jwt`; `http`: an HTTP auth service
 	// decides, see section `auth_http`; `anonymous`: clients without credentials. Each method accepts, refuses or does
 	// not recognize the credentials. A client that no method accepts is refused. A listener can have its own
-	// `authentication` list. If no method is configured anywhere, anyone may connect.
+	// `authentication` list. If no method is configured anywhere, anyone may connect; see `allow_unauthenticated`.
 	Methods []string `key:"methods" words:"certificate identity password_file scram jwt http anonymous"`
 	// Password file with `USER:HASH` lines, written by `myelin passwd`; Mosquitto's files also work. It is reloaded
 	// when it changes and on SIGHUP. An invalid line affects only its user; a file with no valid line changes nothing.
