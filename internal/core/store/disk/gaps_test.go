@@ -72,6 +72,9 @@ func TestExpiredMessagesDisplaceNoLiveOnes(t *testing.T) {
 		s := claim(t, e, store.ClaimRequest{ClientID: "pump", Expiry: 100_000}).s
 		s.SetQuota(c.quota)
 		s.Detach(100_000, false, nil, 0)
+		e.mu.Lock()
+		s.(*queue).detached = now.Load()
+		e.mu.Unlock()
 		now.Store(2000) // the grace is over
 		for range orders {
 			e.send(t, message(t, "order", "x", 1, false), store.Target{To: s, QoS: 1})
@@ -89,7 +92,7 @@ func TestExpiredMessagesDisplaceNoLiveOnes(t *testing.T) {
 		}
 		e.DropExpired()
 		if got := positionsOf(e); len(want) != orders || !slices.Equal(got, want) {
-			t.Errorf("%s: %d messages wait from %d on, want the %d orders from %d on", name, len(got), got[0], orders, want[0])
+			t.Errorf("%s: %d messages wait, want the %d orders", name, len(got), orders)
 		}
 		shut(e)
 	}
