@@ -125,14 +125,16 @@ func unreadFile(s *settings, cfg config.Config) (string, error) {
 	sameStore := cfg.Durability != "memory" && sameFile(meant.Data, cfg.Data)
 	defaultStore := cfg.Durability != "memory" && cfg.Data == config.Default().Data
 	isOpen := (sameStore || defaultStore) && daemon.OpenByDefault(cfg)
-	const hint = "start the broker with `myelin serve --config " + firstFile + "`; to ignore the file, add --allow-unauthenticated"
+	const hint = "start the broker with `myelin serve --config " + firstFile + "`; to ignore the file, add "
+	const openHint = hint + "--allow-unauthenticated"
 	switch {
 	case isOpen && err != nil:
-		return "", Usage(firstFile+" has errors and is not used, so the broker would accept every client", hint)
+		return "", Usage(firstFile+" has errors and is not used, so the broker would accept every client", openHint)
 	case isOpen && daemon.RestrictsAccess(meant):
-		return "", Usage(firstFile+" restricts access but is not used, so the broker would accept every client", hint)
-	case sameStore && meant.StoredUsers && !cfg.StoredUsers && !cfg.AllowUnauthenticated:
-		return "", Usage("without "+firstFile+" the broker would open "+cfg.Data+" and ignore its users and rules", hint)
+		return "", Usage(firstFile+" restricts access but is not used, so the broker would accept every client", openHint)
+	case sameStore && meant.StoredUsers && !cfg.StoredUsers && !cfg.AllowUnauthenticated && !cfg.Authorization.AllowAll:
+		return "", Usage("without "+firstFile+" the broker would open "+cfg.Data+" and ignore its users and rules",
+			hint+"--authorization-allow-all")
 	}
 	return firstFile, nil
 }

@@ -81,7 +81,9 @@ func serveCommand(p Process) *cobra.Command {
 
 // openToAll adds the settings that --insecure stands for. Listeners that the user has specified are kept.
 func (s *settings) openToAll() {
-	s.flags = append(s.flags, config.Flag{Name: "allow-unauthenticated", Value: "true"})
+	s.flags = append(s.flags,
+		config.Flag{Name: "allow-unauthenticated", Value: "true"},
+		config.Flag{Name: "authorization-allow-all", Value: "true"})
 	isListener := func(f config.Flag) bool { return f.Name == "listen" }
 	if !slices.ContainsFunc(s.flags, isListener) && config.Getenv(s.env)("MYELIN_LISTEN") == "" {
 		s.flags = append(s.flags, config.Flag{Name: "listen", Value: "tcp://:1883"}, config.Flag{Name: "listen", Value: "ws://:8083/mqtt"})

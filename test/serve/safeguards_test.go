@@ -26,6 +26,7 @@ const (
 	withPasswords = "authentication: {methods: [password_file], password_file: users}\n"
 	withGuests    = "authentication: {methods: [password_file, anonymous], password_file: users}\n"
 	withACL       = "authorization: {policy: acl.yaml}\n"
+	withAnybody   = "allow_unauthenticated: true\n"
 )
 
 // gap is a start of `myelin serve` that lacks a safeguard.
@@ -43,6 +44,7 @@ type gap struct {
 func TestMissingSafeguards(t *testing.T) {
 	const (
 		open     = "--allow-unauthenticated"
+		allowAll = "--authorization-allow-all"
 		hadUsers = "has had users, but the configuration has no authentication"
 		public   = "is open to other machines"
 	)
@@ -58,6 +60,10 @@ func TestMissingSafeguards(t *testing.T) {
 			{name: "no file", args: noFile, cause: hadUsers, risk: "--insecure"},
 			{name: "file not named", file: onLoopback + withUsers, args: noFile, cause: "--config myelin.yaml", risk: open},
 			{name: "file with an error not named", file: "identity: {enabled: true\n", args: noFile, cause: "has errors"},
+			{
+				name: "file not named, with other methods", file: onLoopback + withUsers, cause: allowAll, risk: allowAll,
+				args: append([]string{"--authentication-methods", "anonymous"}, noFile...),
+			},
 			{name: "directory without a record", args: noFile, remove: records, cause: hadUsers, risk: open},
 		},
 		withPasswords: {
@@ -78,10 +84,14 @@ func TestMissingSafeguards(t *testing.T) {
 			{name: "empty CRL", file: withTLS("client_ca: ca.crt, client_certs: required, crl: empty"), cause: "empty"},
 		},
 		withGuests + withACL: {
-			{name: "no authorization section", file: onLoopback + withGuests, cause: "has had an ACL", risk: "--authorization-allow-all"},
+			{name: "no authorization section", file: onLoopback + withGuests, cause: "has had an ACL", risk: allowAll},
 			{name: "empty policy", file: onLoopback + withGuests + "authorization: {policy: ''}\n", cause: "has had an ACL"},
 			{name: "no ACL file", file: onLoopback + withGuests + withACL, remove: []string{"acl.yaml"}, cause: "acl.yaml: "},
 			{name: "empty ACL file", file: onLoopback + withGuests + "authorization: {policy: empty}\n", cause: "the ACL file is empty"},
+		},
+		withAnybody + withACL: {
+			{name: "open broker without its ACL", file: onLoopback + withAnybody, cause: "has had an ACL", risk: allowAll},
+			{name: "open broker without its file", args: noFile, cause: "has had an ACL", risk: "--insecure"},
 		},
 	} {
 		secureFolder(t, secured, gaps)

@@ -78,11 +78,13 @@ func publicListener(at fault.Fault, l config.Listener) fault.Fault {
 // checkKept returns an error if c lacks a safeguard that the broker had, and does not say that this is intended. The
 // error begins with subject.
 func checkKept(had safeguards, c config.Config, subject string) error {
+	// Giving up the users includes their rules. For a broker that was open before, the ACL is the only safeguard.
+	givesUpUsers := had.authentication && !c.Authenticates() && c.AllowUnauthenticated
 	switch {
 	case had.authentication && OpenByDefault(c):
 		return fault.New(subject+" has had users, but the configuration has no authentication",
 			"restore the settings, or name their file with --config; "+chooseOpen)
-	case had.acl && !hasAccessRules(c) && !c.Authorization.AllowAll && (c.Authenticates() || !c.AllowUnauthenticated):
+	case had.acl && !hasAccessRules(c) && !c.Authorization.AllowAll && !givesUpUsers:
 		return fault.New(subject+" has had an ACL, but the configuration has none",
 			"restore `authorization.policy` or `identity.enabled`; "+
 				"to let every client use every topic, set `authorization: {allow_all: true}` (--authorization-allow-all)")
