@@ -5,6 +5,7 @@ services:
   myelin:
     build: {context: .., dockerfile: packaging/Dockerfile}
     environment:
+      MYELIN_CONFIG: /data/myelin.yaml # so that commands such as `config check` read the file, too
       MYELIN_TLS_NAMES: ${BROKER_HOST:?set it to the address under which devices reach this machine}
     ports: ["1883:1883", "8883:8883", "8884:8884", "8090:8090"]
     volumes: ["data:/data"]
