@@ -117,3 +117,28 @@ func TestUnclaimedCopies(t *testing.T) {
 		none(t, got)
 	})
 }
+
+// The queue of a resumed session arrives before the SUBACKs. The first copy of an encrypted message must reach both
+// handlers, because the second would count as a replay if the program restarted between them.
+func TestEncryptedCopiesBeforeTheSubacks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := client.Options{ClientID: "c", SessionExpiry: -1, Encryption: once{}}
+		_, c, p := connectToFake(t, o, packet.Connack{SessionPresent: true})
+		defer c.Close()
+		var got []string
+		for _, filter := range []string{"a/#", "a/b"} {
+			h := func(m *client.Received) { got = append(got, filter+" "+string(m.Payload)) }
+			go func() { _, _ = c.Subscribe(t.Context(), h, client.Filter(filter, 1)) }()
+			expect[*packet.Subscribe](p)
+		}
+		for _, id := range []uint16{1, 2} {
+			m := client.Message{Topic: "a/b", Payload: []byte("x"), QoS: 1}
+			p.sendMessage(m, packet.PublishOpts{ID: id, SubIDs: []uint32{uint32(id)}})
+			expect[*packet.Ack](p)
+			synctest.Wait()
+			if want := []string{"a/# x", "a/b x"}; !slices.Equal(got, want) {
+				t.Fatalf("after copy %d, the handlers have got %q, want %q", id, got, want)
+			}
+		}
+	})
+}

@@ -29,7 +29,7 @@ type siblings struct {
 
 // findSiblings returns the siblings of a route with the given groups; mu is held.
 func (c *Client) findSiblings(name string, own []*group) (s siblings) {
-	var unsure, reliable []*group
+	var selective, unsure, reliable []*group
 	for _, all := range c.tree.Matching(name) {
 		for _, f := range all {
 			isOwn := slices.Contains(own, f.group)
@@ -37,6 +37,9 @@ func (c *Client) findSiblings(name string, own []*group) (s siblings) {
 				s.all = append(s.all, f.group)
 			}
 			if !f.getsEverything() {
+				selective = append(selective, f.group)
+			}
+			if !f.getsEverything() || len(f.homes) == 0 {
 				unsure = append(unsure, f.group)
 			}
 			if f.s.QoS > 0 {
@@ -47,14 +50,16 @@ func (c *Client) findSiblings(name string, own []*group) (s siblings) {
 	}
 	s.sure = without(s.all, unsure)
 	s.leads = intersect(s.sure, reliable) && !intersect(own, reliable) && !intersect(own, unsure)
+	if c.unclaimed.inherited { // the queue of an earlier run arrives before the SUBACKs
+		s.sure = without(s.all, selective)
+	}
 	return s
 }
 
-// getsEverything reports whether the server sends every matching message for f, without the RETAIN flag.
+// getsEverything reports whether the server, once it has granted f, sends every matching message without RETAIN.
 func (f *subscribed) getsEverything() bool {
 	isShared := f.name != f.s.Filter
-	isGranted := len(f.homes) > 0 && f.refusals == 0
-	return isGranted && !isShared && !f.s.NoLocal && !f.s.RetainAsPublished
+	return f.refusals == 0 && !isShared && !f.s.NoLocal && !f.s.RetainAsPublished
 }
 
 func without(all, some []*group) []*group {
