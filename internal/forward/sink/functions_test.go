@@ -214,6 +214,25 @@ func TestLargeIdentifiersStayExact(t *testing.T) {
 	}
 }
 
+func TestArithmeticOnLargeIntegersUsesFloats(t *testing.T) {
+	for source, want := range map[string]string{
+		`fromJSON("1700000000000") * 1000000000`: "1.7e+21",
+		`payload.n * payload.n`:                  "2.5e+37",
+		`payload.n + payload.n`:                  "10000000000000000000",
+		`-payload.n - payload.n`:                 "-10000000000000000000",
+		`max(parseHex("8000000000000000"), 1)`:   "9223372036854776000",
+		`min(1, fromJSON(string(payload.huge)))`: "1",
+		`mean([payload.huge, 0])`:                "5000000000000000000",
+		`sum([payload.huge, 0])`:                 "10000000000000000000",
+		`-payload.huge`:                          "-10000000000000000000",
+		`payload.huge ** 2`:                      "1e+38",
+	} {
+		if got := evaluate(t, source, `{"n":5000000000000000000,"huge":10000000000000000001}`); got != want {
+			t.Errorf("%s: got %s, want %s", source, got, want)
+		}
+	}
+}
+
 func TestASpaceInATimeFormatMatchesAnyWhiteSpace(t *testing.T) {
 	for _, format := range []string{"%a %b %d %T %Y", "%a %b %e %T %Y", "%a %b  %d %n%T%t%Y", "%c"} {
 		for _, text := range []string{"Mon Sep  4 14:03:00 2023", "Mon Sep 4 14:03:00 2023", "Mon\tSep 04\u00a014:03:00 2023"} {

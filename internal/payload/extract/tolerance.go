@@ -2,6 +2,7 @@ package extract
 
 import (
 	"encoding/json"
+	"math"
 	"reflect"
 	"slices"
 	"strconv"
@@ -47,6 +48,7 @@ func (t *tolerance) Visit(node *ast.Node) {
 		if n.Operator == "!" || n.Operator == "not" {
 			truth(&n.Node)
 		} else {
+			numeric(&n.Node)
 			t.passNull(node, &n.Node)
 		}
 	case *ast.BinaryNode:
@@ -58,7 +60,10 @@ func (t *tolerance) Visit(node *ast.Node) {
 			if expression.Open(n.Left) || expression.Open(n.Right) {
 				call(node, operatorFunction, &ast.StringNode{Value: n.Operator}, n.Left, n.Right)
 			}
-		case "%", "**", "^", "..":
+		case "**", "^":
+			numeric(&n.Left)
+			t.passNull(node, &n.Left, &n.Right)
+		case "%", "..":
 			t.passNull(node, &n.Left, &n.Right)
 		}
 	}
@@ -102,7 +107,9 @@ func (t *tolerance) builtin(node *ast.Node, n *ast.BuiltinNode) {
 			subject = &n.Arguments[0]
 			t.builtin(subject, (*subject).(*ast.BuiltinNode))
 		}
-		call(subject, completeFunction, *subject)
+		for i, argument := range n.Arguments {
+			call(&n.Arguments[i], completeFunction, argument)
+		}
 	case "filter", "count", "all", "any", "one", "none", "find", "findLast", "findIndex", "findLastIndex":
 		if hasPredicate {
 			truth(&predicate.Node)
@@ -126,6 +133,13 @@ func call(node *ast.Node, name string, arguments ...ast.Node) {
 func truth(n *ast.Node) {
 	if expression.Open(*n) {
 		ast.Patch(n, &ast.BinaryNode{Operator: "==", Left: *n, Right: &ast.BoolNode{Value: true}})
+	}
+}
+
+// numeric rewrites the operand n so that it is converted to a number, if its type depends on the message.
+func numeric(n *ast.Node) {
+	if expression.Open(*n) {
+		call(n, numberFunction, *n)
 	}
 }
 
@@ -218,12 +232,20 @@ func asNumber(v any) any {
 	return v
 }
 
-// complete returns its argument, or null if the argument is a list that contains null.
+// complete returns its argument with huge integers rounded, or null if the argument is a list that contains null.
 func complete(a ...any) (any, error) {
-	if list, _ := a[0].([]any); slices.Contains(list, nil) {
-		return nil, nil
+	list, isList := a[0].([]any)
+	if !isList {
+		return rounded(a[0]), nil
 	}
-	return a[0], nil
+	numbers := make([]any, len(list))
+	for i, element := range list {
+		if element == nil {
+			return nil, nil
+		}
+		numbers[i] = rounded(element)
+	}
+	return numbers, nil
 }
 
 // member returns a[0][a[1]], or nil if there is none.
@@ -273,13 +295,23 @@ func operate(a ...any) (any, error) {
 	case ">=":
 		return runtime.MoreOrEqual(x, y), nil
 	case "+":
-		return runtime.Add(x, y), nil
+		return calculate(runtime.Add, x, y), nil
 	case "-":
-		return runtime.Subtract(asNumber(x), asNumber(y)), nil
+		return calculate(runtime.Subtract, asNumber(x), asNumber(y)), nil
 	case "*":
-		return runtime.Multiply(asNumber(x), asNumber(y)), nil
+		return calculate(runtime.Multiply, asNumber(x), asNumber(y)), nil
 	}
 	return runtime.Divide(asNumber(x), asNumber(y)), nil
+}
+
+// calculate applies an arithmetic operation. The result is a float if an integer would overflow.
+func calculate(operation func(x, y any) any, x, y any) any {
+	if isNumber(x) && isNumber(y) {
+		if result := operation(runtime.ToFloat64(x), y).(float64); math.Abs(result) >= math.MaxInt {
+			return result
+		}
+	}
+	return operation(x, y)
 }
 
 func isNumber(v any) bool {
