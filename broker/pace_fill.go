@@ -17,7 +17,7 @@ type queueSample struct {
 func (w *worker) measureQueues(o *store.Offer, e *route.Entry[*session]) []store.Fill {
 	w.fills = w.fills[:0]
 	sample := queueSample{readers: w.readCheckFor(o.Topic)}
-	o.Groups = len(e.Groups) + e.FurtherCopies()
+	o.Further = len(e.Groups) + e.FurtherCopies()
 	for i := range e.Subs {
 		sub, _ := e.For(&e.Subs[i], e.Subs[i].To.ClientID() == o.Publisher)
 		if f, ok := w.fillOf(sub, o, &sample); ok {

@@ -97,7 +97,7 @@ func (e *Engine) Fills(o store.Offer, all []store.Fill) []store.Fill {
 		}
 	}
 	found := st.matches.Find(o.Topic)
-	o.Groups = countGroups(found.Subs) + found.FurtherCopies()
+	o.Further = countGroups(found.Subs) + found.FurtherCopies()
 	for i := range found.Subs {
 		s := found.Subs[i].To.session
 		g := found.Subs[i].To.group

@@ -23,7 +23,7 @@ const (
 	format11 = 11 // an outage pauses the grace period, and properties count as retained bytes
 	format13 = 13 // large records in parts, and the password hashes of EMQX
 	format14 = 14 // quotas, withdrawals, removed devices, and byte counts in presence messages
-	format15 = 15 // one delivery for each subscription identifier
+	format15 = 15 // one copy for each subscription identifier, and a margin for retained updates
 
 	// format is the newest format.
 	format = format15
