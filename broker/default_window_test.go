@@ -156,6 +156,32 @@ func TestACleanSessionKeepsASmallWindowUntilItsQueueIsHalfFull(t *testing.T) {
 	})
 }
 
+func TestACleanSessionGrowsItsWindowBeforeMessagesExpire(t *testing.T) {
+	eachSite(t, []int{0, 1, 3}, func(t *testing.T, x *site) {
+		x.start()
+		p := x.connect(1, packet.Connect{ClientID: "backend", CleanStart: true, KeepAlive: 60})
+		p.subscribe("jobs", 1)
+		sender := x.connect(0, packet.Connect{ClientID: "sender", CleanStart: true})
+		job, err := packet.NewPublish(&packet.Message{Topic: "jobs", QoS: 1, Expiry: 6, HasExpiry: true}, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		const jobs = 600
+		for id := range uint16(jobs) {
+			sender.raw(packet.AppendPublish(nil, job, packet.V5, packet.PublishOpts{QoS: 1, ID: id + 1, Expiry: 6}))
+			expect[*packet.Ack](sender)
+		}
+		for range 3 {
+			ids := p.receiveIDs(20)
+			time.Sleep(time.Second)
+			p.acknowledgeIDs(ids)
+		}
+		for _, window := range []int{40, 80} {
+			p.roundTrip(window)
+		}
+	})
+}
+
 func TestACleanSessionGrowsItsWindowOnlyIfItSkipsPings(t *testing.T) {
 	for pings, want := range map[bool]int{true: 20, false: 40} {
 		eachSite(t, []int{0}, func(t *testing.T, x *site) {

@@ -80,7 +80,7 @@ func TestPatience(t *testing.T) {
 func TestFragileClient(t *testing.T) {
 	long := Backlog{Messages: 100_000}
 	short := Backlog{Messages: longBacklog}
-	halfFull := Backlog{Messages: 500, HalfFull: true}
+	halfFull := Backlog{Messages: 500, HalfSpent: true}
 	for name, c := range map[string]struct {
 		acks      Acks
 		publishes uint64 // in each round
@@ -115,7 +115,7 @@ func TestFragileClient(t *testing.T) {
 func TestAnUnusedWindowRemembersAFullQueue(t *testing.T) {
 	var x Sizer
 	a := Acks{Finished: First, Gap: patience, Fragile: true}
-	x.Acked(a, First, limit, func() Backlog { return Backlog{Messages: 100_000, HalfFull: true} })
+	x.Acked(a, First, limit, func() Backlog { return Backlog{Messages: 100_000, HalfSpent: true} })
 	x.Unused(0, First, int64(time.Hour))
 	long := func() Backlog { return Backlog{Messages: 2000} }
 	x.Acked(a, First, limit, long)
