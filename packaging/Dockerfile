@@ -21,8 +21,7 @@ USER 65532:65532
 VOLUME /data
 # `serve --init` keeps myelin.yaml in the working directory, unless MYELIN_CONFIG names another file.
 WORKDIR /data
-# Until the user names the host, its loopback address is the only known way to the published ports.
-ENV MYELIN_DATA=/data MYELIN_INIT_NAME=127.0.0.1
+ENV MYELIN_DATA=/data MYELIN_CONTAINER=1
 EXPOSE 1883 8083 8090 8883 8884
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["/myelin"]

@@ -61,7 +61,7 @@ If the file is invalid, the running configuration stays in effect.
 Words from a list of allowed values, such as info, are not case-sensitive.
 Sizes are in bytes, or take the unit B, kB, KiB, MB, MiB, GB or GiB. Durations take the units ms, s, m, h or d (` + "`1m30s`" + `).
 
-Myelin reads three more environment variables: ` + "`MYELIN_CONFIG`" + ` names the configuration file, ` + "`MYELIN_INIT_NAME`" + ` is the default host name for a generated file, and ` + "`MYELIN_CPUPROFILE`" + ` names an output file for a CPU profile of the whole run.
+Myelin reads three more environment variables: ` + "`MYELIN_CONFIG`" + ` names the configuration file, ` + "`MYELIN_CONTAINER`" + ` selects the defaults of the [container image](../start/install.md#docker), and ` + "`MYELIN_CPUPROFILE`" + ` names an output file for a CPU profile of the whole run.
 ` + "`GOMAXPROCS`, `GOMEMLIMIT` and `GOGC`" + ` work as in any Go program.
 
 ## Settings

@@ -189,7 +189,7 @@ func (p Process) brokerSettings() func(name string) bool {
 	keys := sync.OnceValue(p.keys)
 	return func(name string) bool {
 		isSetting := func(k config.Key) bool { return k.Env == name }
-		return name == "MYELIN_CONFIG" || name == initNameVariable || slices.ContainsFunc(keys(), isSetting)
+		return name == "MYELIN_CONFIG" || name == config.ContainerVariable || slices.ContainsFunc(keys(), isSetting)
 	}
 }
 

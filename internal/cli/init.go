@@ -20,10 +20,6 @@ import (
 // firstFile is the default name of the configuration file that `myelin init` generates.
 const firstFile = "myelin.yaml"
 
-// initNameVariable provides the default of --name. The container image sets it, because a container's own addresses do
-// not lead to its published ports. Unlike a setting in the environment, it does not override an existing file.
-const initNameVariable = "MYELIN_INIT_NAME"
-
 func initCommand(p Process) *cobra.Command {
 	var s settings
 	var first firstStart
@@ -144,7 +140,7 @@ type firstStart struct{ config.First }
 
 func (f *firstStart) with(c *cobra.Command) {
 	c.Flags().StringArrayVar(&f.Names, "name", nil,
-		"`host` name or IP address that devices connect to, for the new file (environment: "+initNameVariable+")")
+		"`host` name or IP address that devices connect to, for the new file")
 	c.Flags().BoolVar(&f.TLSOnly, "tls-only", false, "omit port 1883 from the new file")
 	c.Flags().StringVar(&f.Key, "key", config.Default().TLS.AuthorityKey,
 		"`kind` of TLS keys to set in the new file: rsa works with all devices, ecdsa uses less CPU")
@@ -153,8 +149,8 @@ func (f *firstStart) with(c *cobra.Command) {
 
 // write generates the configuration file. It fails with fs.ErrExist if the file already exists.
 func (f *firstStart) write(s *settings) error {
-	if name := config.Getenv(s.env)(initNameVariable); name != "" && len(f.Names) == 0 {
-		f.Names = []string{name}
+	if config.InContainer(s.env) && len(f.Names) == 0 { // the container's own addresses do not lead to its published ports
+		f.Names = []string{"127.0.0.1"}
 	}
 	file := s.file
 	if f.Data != "" { // a relative name in the file would begin at the file's folder
@@ -179,10 +175,28 @@ func (f *firstStart) write(s *settings) error {
 	return nil
 }
 
+// configuredByEnvironment reports whether a container without a configuration file has settings that decide who may
+// connect. The image's command then generates no file, because its ACL would deny these clients every topic.
+func configuredByEnvironment(c *cobra.Command, s *settings) bool {
+	if !config.InContainer(s.env) || s.file != "" || hasFirstFlags(c) {
+		return false
+	}
+	if _, err := os.Stat(firstFile); !errors.Is(err, fs.ErrNotExist) {
+		return false
+	}
+	cfg, _ := s.load() // the caller reports the errors
+	return cfg.Authenticates() || cfg.AllowUnauthenticated
+}
+
+// hasFirstFlags reports whether a flag for the generated file is set.
+func hasFirstFlags(c *cobra.Command) bool {
+	return slices.ContainsFunc([]string{"name", "tls-only", "key"}, c.Flags().Changed)
+}
+
 // prepare implements `serve --init`: it selects the configuration file, and generates the file if it is missing. The
 // parameter asked is true if --init was given. The result reports whether a file was generated.
 func (f *firstStart) prepare(c *cobra.Command, s *settings, asked bool) (wrote bool, err error) {
-	chosen := slices.ContainsFunc([]string{"name", "tls-only", "key"}, c.Flags().Changed)
+	chosen := hasFirstFlags(c)
 	if !asked {
 		if chosen {
 			return false, Usage("--name, --tls-only and --key need --init", "`myelin serve --help` lists the flags for individual settings")

@@ -35,6 +35,7 @@ func serveCommand(p Process) *cobra.Command {
 				}
 				s.openToAll()
 			}
+			initial = initial && !configuredByEnvironment(c, &s)
 			wrote, err := first.prepare(c, &s, initial)
 			if err != nil {
 				return err
@@ -86,6 +87,8 @@ func (s *settings) openToAll() {
 		config.Flag{Name: "authorization-allow-all", Value: "true"})
 	isListener := func(f config.Flag) bool { return f.Name == "listen" }
 	if !slices.ContainsFunc(s.flags, isListener) && config.Getenv(s.env)("MYELIN_LISTEN") == "" {
-		s.flags = append(s.flags, config.Flag{Name: "listen", Value: "tcp://:1883"}, config.Flag{Name: "listen", Value: "ws://:8083/mqtt"})
+		for _, url := range config.PublicListeners() {
+			s.flags = append(s.flags, config.Flag{Name: "listen", Value: url})
+		}
 	}
 }

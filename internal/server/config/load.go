@@ -27,6 +27,9 @@ func Load(file string, env []string, flags []Flag, parts ...Part) (Config, Fault
 	}
 	l.readEnv(env)
 	l.readFlags(flags)
+	if InContainer(env) {
+		l.listenInContainer()
+	}
 	l.checkListeners()
 	for _, p := range parts {
 		if p.Finish != nil {
@@ -122,7 +125,7 @@ func (l *loader) readEnv(env []string) {
 // cli or belongs to the program's launcher.
 func foreignEnv(name string) bool {
 	switch name {
-	case "MYELIN_CONFIG", "MYELIN_CPUPROFILE", "MYELIN_INIT_NAME", "MYELIN_PORT":
+	case "MYELIN_CONFIG", "MYELIN_CPUPROFILE", ContainerVariable, "MYELIN_PORT":
 		return true
 	}
 	return strings.HasPrefix(name, "MYELIN_PORT_") || strings.HasPrefix(name, "MYELIN_SERVICE_")
