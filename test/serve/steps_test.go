@@ -360,6 +360,7 @@ func TestStepsToShutOutANode(t *testing.T) {
 		for _, n := range s.nodes {
 			dir := filepath.Dir(n.users)
 			leaf := issuer.Client("node")
+			n.set("cluster-secret-file", "")
 			n.set("cluster-cert", pki.Join(filepath.Join(dir, "cert"), leaf.Cert))
 			n.set("cluster-key", pki.Join(filepath.Join(dir, "key"), leaf.Key))
 			n.set("cluster-ca", pki.Join(filepath.Join(dir, "ca"), trusted...))
