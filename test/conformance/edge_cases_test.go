@@ -85,8 +85,8 @@ func packetSizeToTheByte(e *env) {
 	pub := e.client()
 	sub := e.limited(connect{props: [][]byte{pU16(pAliasMax, 5)}}, limit)
 	sub.want(e.topic("+"), 1, pVar(pSubscriptionID, 300))
-	sub.want(e.topic("#"), 0, pVar(pSubscriptionID, 1))
-	bare := message{topic: e.topic("x"), qos: 1, id: 1, props: [][]byte{pVar(pSubscriptionID, 300), pVar(pSubscriptionID, 1)}}
+	sub.want(e.topic("#"), 0, pVar(pSubscriptionID, 300))
+	bare := message{topic: e.topic("x"), qos: 1, id: 1, props: [][]byte{pVar(pSubscriptionID, 300)}}
 	fits := limit - len(bare.bytes(v5))
 	for n := fits - 8; n < fits+20; n++ {
 		pub.publish(message{topic: e.topic(string(rune('a' + n%26))), payload: strings.Repeat("x", n), qos: 1})

@@ -151,7 +151,7 @@ func willExpiry(e *env) {
 	e.wantExpiry(sub.receive("will"), 0, at)
 }
 
-// queueKeepsOptions: what waits for a session comes with the identifiers of all its subscriptions, and with RETAIN as
+// queueKeepsOptions: what waits for a session comes once for each subscription identifier, and with RETAIN as
 // published.
 func queueKeepsOptions(e *env) {
 	pub := e.client()
@@ -165,11 +165,22 @@ func queueKeepsOptions(e *env) {
 	pub.publish(message{topic: e.topic("b"), payload: "as published", qos: 1, retain: true})
 	pub.publish(message{topic: e.topic("c"), payload: "not", qos: 1, retain: true})
 	sub = e.connect(lasting(sub.id))
-	got := sub.receiveOf("both", "as published", "not")
-	if p := got["both"]; len(p.all(pSubscriptionID)) != 2 || p.qos() != 2 {
-		e.Errorf("got %s, want the identifiers 1 and 200", p)
+	got := map[string]*packet{} // by the payload and the identifiers
+	for range 4 {
+		p := sub.message()
+		sub.finish(p)
+		name := p.payload
+		for _, id := range p.all(pSubscriptionID) {
+			name += fmt.Sprint(" ", id.num)
+		}
+		got[name] = p
 	}
-	if p := got["as published"]; !p.retain() || len(p.all(pSubscriptionID)) != 0 {
+	for name, qos := range map[string]byte{"both 1": 1, "both 200": 2, "as published": 1, "not": 1} {
+		if got[name] == nil || got[name].qos() != qos {
+			e.Fatalf("got %v, want %q at quality of service %d", got, name, qos)
+		}
+	}
+	if p := got["as published"]; !p.retain() {
 		e.Errorf("got %s, want RETAIN", p)
 	}
 	if p := got["not"]; p.retain() {
