@@ -226,6 +226,7 @@ chaos:
 ## auth service; 20 minutes each on the memory store, disk and three nodes
 ## STORIES="-for 1m", "-shape disk" or "-run Scarce"
 stories:
+	$(GO) test ./internal/monitor/alert -timeout 0 -run Invariants -seed $$(date +%s)000000 -for 5m
 	MYELINTEST_LONG=1 $(GO) test -tags poison ./test/stories -v -timeout 0 -run 'Random|Scarce|Service' -summary -seed $$(date +%s)000000 -for 20m $(STORIES)
 
 HOMES_TEST = MYELINTEST_LONG=1 $(STATIC_GO) test -vet=off -count=1 -timeout 0 -v -run 'TestHomes|TestRemovals' ./test/homes

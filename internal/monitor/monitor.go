@@ -53,8 +53,6 @@ type job struct {
 	overdue []time.Time
 	here    Place // state at this location; Last is nil before the first run
 
-	deviceRemoved time.Time // see probe.Result.DeviceRemoved
-
 	appendable bool        // the job has written its file of devices, so its end is intact; guarded by savingDevices
 	isUnsaved  atomic.Bool // the last write of that file has failed
 }
@@ -278,13 +276,13 @@ func (m *Monitor) run(ctx context.Context, j *job, o probe.Occasion) {
 	m.mu.Lock()
 	m.running--
 	j.busy = false
-	j.noteRemoval(&r)
 	behind := m.overdueResults(j, &r)
 	gone := m.jobs[j.Name] != j
 	if r.Class != probe.OK && ctx.Err() != nil {
 		m.mu.Unlock()
 		return // interrupted by the end of the monitor
 	}
+	j.ready.Acknowledge(&r)
 	if m.c.Maintained(j.Name, o.Scheduled) {
 		r.Excluded = series.Maintenance
 	}

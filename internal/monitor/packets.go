@@ -22,6 +22,9 @@ const (
 func forMemory(r probe.Result) *probe.Result {
 	all := r.Packets
 	r.Packets = nil
+	r.Older = nil
+	r.Ended = nil
+	r.SilentSince = nil
 	if r.Class != probe.OK {
 		return &r // the history has its packets
 	}

@@ -63,7 +63,10 @@ func (a *Alertmanager) Send(ctx context.Context, ms []Message) error {
 	for i := range ms {
 		m := &ms[i]
 		before := cmp.Or(m.SeverityBefore, m.Severity)
-		if m.over() || before != m.Severity { // Alertmanager treats another severity as another alert
+		switch {
+		case m.over() && m.incident.Device != "" && m.until().Before(m.At):
+			put(m, before, m.until())
+		case m.over() || before != m.Severity: // Alertmanager treats another severity as another alert
 			put(m, before, m.At)
 		}
 		if !m.over() {
@@ -104,12 +107,18 @@ func (a *Alertmanager) post(ctx context.Context, all map[string]postedAlert) err
 
 // labelsOf returns the labels that identify the incident of a message. A label of the probe keeps its value, because
 // the routes of Alertmanager may depend on it.
+//
+// Alertmanager's sample configuration mutes a warning while a critical alert has the same alertname and service. So a
+// warning gets its probe as the service if other probes of its rule can be critical.
 func labelsOf(m *Message, severity string) map[string]string {
 	labels := map[string]string{}
 	maps.Copy(labels, m.Labels)
 	labels[LabelAlert] = m.Rule
 	labels[LabelProbe] = m.Probe
 	labels["severity"] = severity
+	if m.HasSeverities && severity == "warning" {
+		labels["service"] = cmp.Or(labels["service"], m.Probe)
+	}
 	for name, value := range m.incident.labels() {
 		if m.Labels[name] != "" {
 			name = "myelin_" + name

@@ -21,10 +21,8 @@ func (s *senders) deliver(ctx context.Context, x *sender, key string, limit time
 	lastHazard := x.lastHazard
 	var news []Message
 	if g := x.groups[key]; g != nil {
-		news = slices.Clone(g.news)
-	}
-	for i := range news {
-		x.adapt(&news[i])
+		news = x.compose(g.news)
+		g.sending = len(news)
 	}
 	s.mu.Unlock()
 	if len(news) == 0 {
@@ -38,11 +36,7 @@ func (s *senders) deliver(ctx context.Context, x *sender, key string, limit time
 	}
 	s.engine.trySave() // so that the end of a reported alert is reported even if the program is killed
 	one, cancel := beginAttempt(ctx, limit)
-	one = context.WithValue(one, hazardKey{}, func() bool {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		return x.lastHazard.After(lastHazard)
-	})
+	one = context.WithValue(one, attemptKey{}, &attempt{s, x, lastHazard})
 	var err error
 	if way, tracks := route.Way.(tracker); tracks {
 		err = s.sendIncidents(route.sending(one), x, way, stamp, news)
@@ -63,13 +57,38 @@ func (s *senders) deliver(ctx context.Context, x *sender, key string, limit time
 	return pause.until, isPostponed
 }
 
-// hazardKey is the key of a context's value: the function behind hazardWaits.
-type hazardKey struct{}
+// attempt lets a Notifier that sends parts look at its sender. It is the value of attemptKey in the context.
+type attempt struct {
+	*senders
+	of         *sender
+	lastHazard time.Time // when the attempt began
+}
+
+type attemptKey struct{}
 
 // hazardWaits reports whether a new hazard has been queued during the attempt.
 func hazardWaits(ctx context.Context) bool {
-	waits, inAttempt := ctx.Value(hazardKey{}).(func() bool)
-	return inAttempt && waits()
+	a, inAttempt := ctx.Value(attemptKey{}).(*attempt)
+	if !inAttempt {
+		return false
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.of.lastHazard.After(a.lastHazard)
+}
+
+// confirm records that the spells in a part have arrived, so that a later message does not repeat their ends.
+func confirm(ctx context.Context, part ...Message) {
+	a, inAttempt := ctx.Value(attemptKey{}).(*attempt)
+	if !inAttempt {
+		return
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.hasUnsavedSpells = true
+	for i := range part {
+		a.of.confirm(&part[i])
+	}
 }
 
 // withhold takes the messages about silenced alerts out of a group. An alert that outlasts the silence is sent then.
@@ -80,10 +99,14 @@ func (s *senders) withhold(x *sender, key string, silences []Silence) {
 		if !slices.ContainsFunc(silences, func(by Silence) bool { return by.covers(m.Rule, m.Probe, m.Labels) }) {
 			return false
 		}
+		r := x.receipt(&m.Alert)
+		if !r.MayKnow {
+			r.marks.Withdraw()
+		}
 		switch {
 		case !m.over():
 			x.lost(m, time.Now())
-		case x.receipt(&m.Alert).Arrived.IsZero() && len(x.ledgers[m.Key]) == 0:
+		case r.Arrived.IsZero() && !r.MayKnow && len(x.ledgers[m.Key]) == 0:
 			delete(x.receipts, m.episode())
 		default:
 			return false
@@ -113,11 +136,20 @@ func (s *senders) reschedule(x *sender, key, stamp string, news, standing []Mess
 		done = min(deliveredOf(err), done)
 	}
 	// Messages left when the program ends are stored for the next start.
-	left := slices.DeleteFunc(slices.Clone(news[done:]), func(m Message) bool { return m.isTooOld(now) })
-	g.news = append(left, added...)
-	for _, m := range lastOfEach(added, func(m *Message) Key { return m.Key }) {
-		dropRepeatedMatches(g.news, m.Key)
+	var left []Message
+	for i := done; i < len(news); i++ {
+		if !isTooOld(news, i, now) {
+			g.news[i].tried = news[i].tried
+			left = append(left, g.news[i])
+		}
 	}
+	hasLeft := len(left) > 0
+	for _, m := range added {
+		left = x.withoutOutdated(left, &m)
+		left = append(left, m)
+	}
+	g.news = left
+	g.sending = 0
 	g.failed++
 	d := Delivery{Way: x.name, Group: key, At: now, Messages: len(news) + len(standing), Attempts: g.failed}
 	pause, isPostponed := errors.AsType[postponed](err)
@@ -131,7 +163,7 @@ func (s *senders) reschedule(x *sender, key, stamp string, news, standing []Mess
 		if done > 0 { // there is progress, so start with the shortest delay
 			g.failed = 1
 		}
-		d.Again = len(left) > 0 && !x.gone
+		d.Again = hasLeft && !x.gone
 		g.due = now.Add(pauses[min(g.failed, len(pauses))-1])
 	default:
 		g.failed = 0
@@ -159,7 +191,11 @@ func (s *senders) reschedule(x *sender, key, stamp string, news, standing []Mess
 	s.note(d)
 }
 
-func (m *Message) isTooOld(now time.Time) bool { return now.Sub(m.At) >= giveUpAfter }
+// isTooOld reports whether to give up one of the messages. The last one about an alert is never too old.
+func isTooOld(news []Message, i int, now time.Time) bool {
+	isLater := func(m Message) bool { return m.Key == news[i].Key }
+	return now.Sub(news[i].At) >= giveUpAfter && slices.ContainsFunc(news[i+1:], isLater)
+}
 
 // noteAttempt records the outcome of a delivery attempt in the receipts. It also records an event for each message that
 // was delivered, was abandoned, or failed for the first time. The event of the message with the index lead comes last,
@@ -171,10 +207,14 @@ func (s *senders) noteAttempt(x *sender, stamp string, news []Message, lead int,
 	_, never := errors.AsType[permanent](err)
 	_, isPostponed := errors.AsType[postponed](err)
 	now := time.Now()
-	again := now.Add(resendAfter)
-	// The settings changed during the attempt, which may have fixed the problem.
-	if stamp != x.stamp {
-		again = now
+	again := func(m *Message) time.Time {
+		switch {
+		case stamp != x.stamp: // the settings changed during the attempt, which may have fixed the problem
+			return now
+		case m.over() && now.Sub(m.At) >= giveUpAfter: // the pauses double from here on
+			return now.Add(now.Sub(m.At))
+		}
+		return now.Add(resendAfter)
 	}
 	accepted := ""
 	if by := AcceptedBy(x.route.Way); by != "" {
@@ -187,8 +227,8 @@ func (s *senders) noteAttempt(x *sender, stamp string, news []Message, lead int,
 		case err == nil || (i < p.delivered && !rejected):
 			x.arrived(m, stamp, now)
 			s.engine.o.noteDelivery(x.name, m, series.Delivered, accepted)
-		case rejected || never || (x.gone && !isPostponed) || m.isTooOld(now):
-			x.lost(*m, again)
+		case rejected || never || (x.gone && !isPostponed) || isTooOld(news, i, now):
+			x.lost(*m, again(m))
 			s.engine.o.noteDelivery(x.name, m, series.GivenUp, err.Error())
 		case !m.tried && !isPostponed:
 			m.tried = true

@@ -87,7 +87,8 @@ func TestHomeAssistantWakesPhones(t *testing.T) {
 	defer s.Close()
 	const (
 		urgent = `{"priority":"high","ttl":0}`
-		loud   = `{"priority":"high","push":{"interruption-level":"critical","sound":{"critical":1,"name":"default","volume":1}},"ttl":0}`
+		loud   = `{"channel":"alarm_stream","priority":"high",` +
+			`"push":{"interruption-level":"critical","sound":{"critical":1,"name":"default","volume":1}},"ttl":0}`
 	)
 	smoke := aboutValues(Firing, hallSmoke)
 	warning := aboutValues(Firing, freezers(1)...)

@@ -146,7 +146,9 @@ func TestEachSilentDeviceIsReported(t *testing.T) {
 		wants(t, "the second", x.take(), "CRITICAL, CHANGED: p (down)", "silent: one, two")
 		silent("two")
 		wants(t, "one is back", x.take(), "CRITICAL, CHANGED: p (down)", "silent: two")
-		w.observeRun(func(r *probe.Result) { r.Returned = []probe.Return{{Device: "two", After: 14 * time.Minute}} })
+		w.observeRun(func(r *probe.Result) {
+			r.Ended = []probe.Match{probe.Match{Device: "two", Since: r.Start.Add(-14 * time.Minute)}.Ending(probe.Recovered, "", r.Start)}
+		})
 		time.Sleep(groupWait)
 		wants(t, "all are back", x.take(), "RESOLVED: p (down)", "\nrecovered: two after 14m0s\n")
 	})

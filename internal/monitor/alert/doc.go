@@ -9,8 +9,10 @@
 // when the cause of an alert has changed. state.go stores the state across restarts, and silence.go mutes alerts. Each
 // kind of receiver has its own file, such as slack.go; the HTTP receivers share the code in http.go.
 //
-// attempt.go makes one attempt to deliver. Programs get the matches of a fleet in parts (parts.go). A receiver that
-// tracks incidents (tracker.go) gets one for each device (incident.go), and ledger.go records which are open.
+// An alert about devices has one spell for each device in trouble (package spell, spells.go, adopt.go). A notification
+// is composed from the spells that its receiver lacks (news.go), at each attempt to deliver it (attempt.go). Programs
+// get a fleet in parts (parts.go). A receiver that tracks incidents (tracker.go) gets one for each device
+// (incident.go), and ledger.go records which are open.
 //
 // order.go puts hazards first. text.go words messages in full; items.go and phone.go word them for a phone.
 package alert

@@ -49,13 +49,15 @@ type PastFigures func(probe string, from, to time.Time) (series.Figures, error)
 
 // subject holds the labels and recent results of one probe, on which rules are evaluated. Engine.mu guards it.
 type subject struct {
-	name   string
-	labels map[string]string
-	recent map[string][]probe.Result // by location, newest last; from 1 to MaxRuns
-	seen   time.Time                 // start of the last run, or when the subject was created
-	stale  time.Duration             // age after which the last run at a location is ignored; 0 means never
-	now    time.Time                 // time of the current evaluation
-	absent map[string]bool           // rules that use a value which the probe does not have; already logged
+	name    string
+	labels  map[string]string
+	recent  map[string][]probe.Result // by location, newest last; from 1 to MaxRuns
+	seen    time.Time                 // start of the last run, or when the subject was created
+	created time.Time
+	left    map[string]bool // locations that were removed from the configuration
+	stale   time.Duration   // age after which the last run at a location is ignored; 0 means never
+	now     time.Time       // time of the current evaluation
+	absent  map[string]bool // rules that use a value which the probe does not have; already logged
 }
 
 // add adds a result.
@@ -66,12 +68,12 @@ func (s *subject) add(r *probe.Result) {
 	}
 	x := *r
 	x.Packets = nil
+	x.Older = nil // the spells have them
+	x.Ended = nil
+	x.SilentSince = nil
 	all := s.recent[r.Location]
 	if len(all) > 0 && Stale(s.stale, all[len(all)-1].Start, x.Start) {
 		all = nil // runs before such a gap are outdated
-	}
-	if n := len(all); n > 0 {
-		all[n-1].Older = nil // only those of the last run are needed
 	}
 	if len(all) == MaxRuns {
 		all = slices.Delete(all, 0, 1)
@@ -82,6 +84,14 @@ func (s *subject) add(r *probe.Result) {
 // measured reports whether the results of a location are recent enough to be valid.
 func (s *subject) measured(all []probe.Result) bool {
 	return !Stale(s.stale, all[len(all)-1].Start, s.now)
+}
+
+// isCurrent reports whether a location still runs the probe. After a start, each has the usual time to report.
+func (s *subject) isCurrent(place string) bool {
+	if runs := s.recent[place]; len(runs) > 0 {
+		return s.measured(runs)
+	}
+	return !s.left[place] && !Stale(s.stale, s.created, s.now)
 }
 
 // awaited reports whether the probe has no current result, but a result is not overdue yet.
@@ -351,18 +361,3 @@ func phaseOf(name string) (p probe.Phase) {
 // Stale reports whether a probe's last run is too old to describe the probe's current state. The parameter after is the
 // maximum age, taken from Plan.Stale; 0 means no limit.
 func Stale(after time.Duration, last, now time.Time) bool { return after > 0 && now.Sub(last) > after }
-
-// returned returns the devices that have recovered in runs since the given time.
-func (s *subject) returned(since time.Time) (all []probe.Return) {
-	for _, runs := range s.recent {
-		for i := range runs {
-			if runs[i].Start.After(since) {
-				all = append(all, runs[i].Returned...)
-			}
-		}
-	}
-	slices.SortFunc(all, func(a, b probe.Return) int {
-		return cmp.Or(cmp.Compare(a.Device, b.Device), cmp.Compare(b.After, a.After))
-	})
-	return slices.CompactFunc(all, func(a, b probe.Return) bool { return a.Device == b.Device })
-}

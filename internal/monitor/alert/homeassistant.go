@@ -44,7 +44,7 @@ var (
 	phoneAction = regexp.MustCompile(`/api/services/notify/(notify|mobile_app_[^/?]*)/?(\?|$)`)
 )
 
-// wakeUpData returns the data that makes the companion app show a critical alert on a resting phone, or nil. On iOS, a
+// wakeUpData returns the data that makes the companion app show a critical alert on a resting phone, or nil. A
 // hazard also sounds while the phone is muted.
 func wakeUpData(ms []Message) (data map[string]any) {
 	for _, m := range latest(ms) {
@@ -54,7 +54,8 @@ func wakeUpData(ms []Message) (data map[string]any) {
 		data = map[string]any{"priority": "high", "ttl": 0}
 		if m.rank() == rankHazard {
 			sound := map[string]any{"name": "default", "critical": 1, "volume": 1.0}
-			data["push"] = map[string]any{"interruption-level": "critical", "sound": sound}
+			data["push"] = map[string]any{"interruption-level": "critical", "sound": sound} // iOS
+			data["channel"] = "alarm_stream"                                                // Android
 			break
 		}
 	}

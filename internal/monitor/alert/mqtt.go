@@ -54,7 +54,14 @@ func (q *MQTT) Send(ctx context.Context, ms []Message) error {
 		return fmt.Errorf("connect to the broker for alerts: %w", err)
 	}
 	defer c.Close() //nolint:errcheck // all was acknowledged, or there was an error before
-	return sendEach(ms, func(m Message) error { return q.update(ctx, c, m) })
+	return sendEach(ms, func(m Message) error {
+		for _, m := range withOpenings(m) {
+			if err := q.update(ctx, c, m); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
 }
 
 // update publishes the state of an alert. If the topic contains the severity, a change of severity moves the alert to
@@ -67,8 +74,8 @@ func (q *MQTT) update(ctx context.Context, c *client.Client, m Message) error {
 	case m.over():
 		m = before
 	default:
+		before = before.withoutSpells()
 		before.State = Resolved
-		before.Older = nil
 		if err := q.publish(ctx, c, &before); err != nil {
 			return err
 		}
@@ -86,7 +93,7 @@ func (q *MQTT) publish(ctx context.Context, c *client.Client, m *Message) error 
 	} else {
 		parts = parts[1:]
 	}
-	if err != nil || m.Finding == nil {
+	if err != nil || len(m.open)+len(m.ended) == 0 {
 		return err
 	}
 	for _, part := range parts {
@@ -103,15 +110,15 @@ func (q *MQTT) publishMatches(ctx context.Context, c *client.Client, part Messag
 	if !errors.Is(err, client.ErrTooLong) {
 		return err
 	}
-	matches := part.Finding.Matches
-	half := len(matches) / 2
-	if half == 0 {
+	if part.matches.len()+part.ends.len() < 2 {
 		return nil
 	}
-	if err := q.publishMatches(ctx, c, part.withMatches(part.MatchOffset, matches[:half])); err != nil {
-		return err
+	for _, half := range part.halves() {
+		if err := q.publishMatches(ctx, c, half); err != nil {
+			return err
+		}
 	}
-	return q.publishMatches(ctx, c, part.withMatches(part.MatchOffset+half, matches[half:]))
+	return nil
 }
 
 // retainShort retains a message without its older matches. If it is still too large for the broker, details of the last
@@ -124,6 +131,7 @@ func (q *MQTT) retainShort(ctx context.Context, c *client.Client, m *Message) er
 	short := *m
 	short.Finding = nil
 	short.Ended = nil
+	short.Returned = nil
 	named := map[string]bool{}
 	for _, x := range m.hazards() {
 		if !named[x.Hazard()] && !strings.Contains(short.Cause, x.String()) {
@@ -165,5 +173,6 @@ func (q *MQTT) publishWhole(ctx context.Context, c *client.Client, m *Message, r
 	if err != nil && !errors.Is(err, client.ErrNotRetained) { // a retry would deliver it again, and hold up later alerts
 		return fmt.Errorf("publish an alert: %w", err)
 	}
+	confirm(ctx, *m)
 	return nil
 }

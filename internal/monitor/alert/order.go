@@ -22,7 +22,7 @@ func (m *Message) rank() rank {
 	switch {
 	case !m.over() && len(m.hazards()) > 0:
 		return rankHazard
-	case len(m.missedHazards) > 0:
+	case len(m.ended) > 0 && m.ended[0].IsMissedHazard(): // those come first
 		return rankMissedHazard
 	case m.over():
 		return rankEnded
@@ -42,34 +42,10 @@ func (m *Message) hazards() []probe.Match {
 	return slices.DeleteFunc(slices.Clone(m.Finding.Matches), func(x probe.Match) bool { return x.Hazard() == "" })
 }
 
-// indexOfValue returns the index of the match that is about the same value as x, on whichever topic, or -1.
-func indexOfValue(all []probe.Match, x probe.Match) int {
-	return slices.IndexFunc(all, x.IsSameValue)
-}
-
-// ranked returns the last message for each key, the most important first. Each inherits the hazards that only the
-// messages before it would have announced.
+// ranked returns the last message for each key, the most important first.
 func ranked[K comparable](ms []Message, key func(*Message) K) []Message {
-	announced := map[K][]probe.Match{}
-	for _, m := range slices.Backward(ms) {
-		if m.over() && !m.Missed && m.knownHazards == nil {
-			continue
-		}
-		k := key(&m)
-		for _, x := range m.hazards() {
-			i := indexOfValue(m.knownHazards, x)
-			isKnown := i >= 0 && m.knownHazards[i].Since.Equal(x.Since)
-			if !isKnown && indexOfValue(announced[k], x) < 0 {
-				announced[k] = append(announced[k], x)
-			}
-		}
-	}
 	var byRank [rankEnded + 1][]Message
 	for _, m := range lastOfEach(ms, key) {
-		standing := m.hazards()
-		m.missedHazards = slices.DeleteFunc(announced[key(&m)], func(x probe.Match) bool {
-			return !m.over() && indexOfValue(standing, x) >= 0
-		})
 		byRank[m.rank()] = append(byRank[m.rank()], m)
 	}
 	return slices.Concat(byRank[:]...)

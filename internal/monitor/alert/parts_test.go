@@ -18,18 +18,13 @@ import (
 	"github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/internal/base/secret"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/spell"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/test/need"
 	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
-func aboutFreezers(n int) []Message {
-	all := freezers(n)
-	m := aboutValues(Firing, all[:probe.MaxListed]...)
-	m.Finding.Devices = n
-	m.Older = all[probe.MaxListed:]
-	return []Message{m}
-}
+func aboutFreezers(n int) []Message { return []Message{aboutValues(Firing, freezers(n)...)} }
 
 // expectEveryMatch checks that the parts of one message list each of n freezers once, at its offset.
 func expectEveryMatch(t *testing.T, parts []Message, n int) {
@@ -42,7 +37,7 @@ func expectEveryMatch(t *testing.T, parts []Message, n int) {
 		}
 		got = append(got, m.Finding.Matches...)
 	}
-	if !slices.EqualFunc(got, freezers(n), func(a, b probe.Match) bool { return a.Device == b.Device }) {
+	if !slices.EqualFunc(got, aboutFreezers(n)[0].open.Starts(), func(a, b probe.Match) bool { return a.Device == b.Device }) {
 		t.Errorf("got %d matches, want all %d in order", len(got), n)
 	}
 }
@@ -133,7 +128,7 @@ func TestMQTTGetsEveryMatch(t *testing.T) {
 	}
 }
 
-func TestQueueHoldsEachMatchOnce(t *testing.T) {
+func TestQueueHoldsOneMessageForAnAlert(t *testing.T) {
 	withPager(t, func(t *testing.T, w fleet, p *pager) {
 		p.refuses(unreachable)
 		for n := 500; n > 490; n-- {
@@ -142,12 +137,8 @@ func TestQueueHoldsEachMatchOnce(t *testing.T) {
 		}
 		w.stop()
 		w.start()
-		older := 0
-		for _, m := range w.e.senders.waiting()["ops"] {
-			older += len(m.Older)
-		}
-		if want := 500 - probe.MaxListed; older != want {
-			t.Errorf("the queue holds %d older matches, want %d", older, want)
+		if queued := w.e.senders.waiting()["ops"]; len(queued) != 1 || len(queued[0].Finding.Matches) != probe.MaxListed {
+			t.Errorf("the queue holds %d messages, want one with the newest matches", len(queued))
 		}
 	})
 }
@@ -220,7 +211,11 @@ func TestHazardInterruptsTheParts(t *testing.T) {
 	warm := aboutFreezers(1000)[0]
 	warm.Probe = "freezers"
 	warm.At = time.Now()
-	all.queue(x, warm)
+	warm.spells = spell.Open{}
+	for _, match := range freezers(1000) {
+		warm.spells.Add(match, nil)
+	}
+	all.queue(x, warm.withoutSpells())
 	all.deliver(t.Context(), x, "", sendTime)
 	if len(titles) != 2 {
 		t.Fatalf("the smoke has waited for %d requests, want none", len(titles)-2)
@@ -231,5 +226,35 @@ func TestHazardInterruptsTheParts(t *testing.T) {
 	}
 	if got := e.Sent()["ops"]; got != (Sent{Delivered: 1}) {
 		t.Errorf("got %+v, want one delivery and no failure", got)
+	}
+}
+
+func TestProgramsGetEveryEnd(t *testing.T) {
+	const n = 1000
+	for isTold, wantStarts := range map[bool]int{true: 0, false: n} {
+		m := ending(probe.Recovered, isTold, freezers(n))
+		m.Missed = !isTold
+		starts := 0
+		ends := map[string]bool{}
+		for _, p := range payloadsOf([]Message{m}, matchesPerPart) {
+			for _, part := range p.Messages {
+				if part.State == Firing {
+					starts += len(part.Finding.Matches)
+					continue
+				}
+				if part.EndedOffset != len(ends) || part.EndedCount != n || len(part.Ended) > matchesPerPart+probe.MaxListed {
+					t.Fatalf("got %d ends at %d of %d, after %d", len(part.Ended), part.EndedOffset, part.EndedCount, len(ends))
+				}
+				for _, x := range part.Ended {
+					ends[x.Device] = true
+				}
+			}
+		}
+		if starts != wantStarts || len(ends) != n {
+			t.Errorf("told %v: got %d starts and %d ends, want %d and %d", isTold, starts, len(ends), wantStarts, n)
+		}
+		if text := m.Text(); !strings.Contains(text, "\n980 more recovered") {
+			t.Errorf("got the text\n%s\nwant the number of further recoveries", text)
+		}
 	}
 }

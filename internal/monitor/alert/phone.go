@@ -45,6 +45,9 @@ func newNotice(ms []Message, now time.Time) *notice {
 
 // leadOf returns the index of the message that the title of a notification names first.
 func leadOf(ms []Message) (index int) {
+	if len(ms) == 1 { // this spares the wording of a fleet
+		return 0
+	}
 	lead := newNotice(ms, time.Now()).lead
 	for i := range ms {
 		if ms[i].episode() == lead {

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/base/secret"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/spell"
 	"github.com/myelin-mqtt/myelin/internal/payload/reading"
 )
 
@@ -24,16 +26,34 @@ func alarm(device, field string) probe.Match {
 	return probe.Match{Device: device, Topic: "z/" + device, Field: field, Value: "true", Words: field + " is true", Since: morning(49)}
 }
 
+// aboutValues returns a message about open matches.
 func aboutValues(state string, matches ...probe.Match) Message {
-	f := &probe.Finding{Devices: len(matches), Matches: matches}
-	return Message{State: state, Alert: Alert{Key: Key{"value", "detectors"}, Severity: "critical", Cause: f.Sentence(), Finding: f}}
+	return aboutEnds(state, matches, nil, true)
 }
 
-func withEnd(m Message, x probe.Match, words string) Message {
-	x.Words = words
-	x.Until = morning(55)
-	m.Ended = []probe.Match{x}
+// aboutEnds returns a message with ends. isTold says whether the receiver knows their starts.
+func aboutEnds(state string, matches, ends []probe.Match, isTold bool) Message {
+	f := &probe.Finding{Devices: len(matches), Matches: matches}
+	m := Message{State: state, Alert: Alert{Key: Key{"value", "detectors"}, Severity: "critical", Cause: f.Sentence(), Finding: f}}
+	open, ended := spell.Unmarked(matches, ends, isTold)
+	open = slices.DeleteFunc(open, func(v spell.View) bool {
+		return slices.ContainsFunc(ended, func(end spell.View) bool { return end.ID() == v.ID() })
+	})
+	m.tell(append(open, ended...))
 	return m
+}
+
+// ending returns the message for the end of some matches, of which others stay open.
+func ending(why probe.Reason, isTold bool, ended []probe.Match, others ...probe.Match) Message {
+	var ends []probe.Match
+	for _, x := range ended {
+		ends = append(ends, x.Ending(why, "", morning(55)))
+	}
+	state := Resolved
+	if len(others) > 0 {
+		state = Changed
+	}
+	return aboutEnds(state, slices.Concat(ended, others), ends, isTold)
 }
 
 func aboutWatch(state string, a probe.Absence) Message {
@@ -53,15 +73,7 @@ func TestWordsForAPhone(t *testing.T) {
 	hall := alarm("hall", "smoke")
 	cellar := alarm("cellar", "water_leak")
 	smoke := aboutValues(Firing, hall)
-	calm := withEnd(aboutValues(Resolved, hall), hall, "smoke is false")
-	repeated := aboutValues(Changed, hall)
-	repeated.knownHazards = []probe.Match{hall}
-	status := alarm("attic", "smoke:0.alarm")
-	status.Topic = "attic/status/smoke:0"
-	event := status
-	event.Topic = "attic/events/rpc"
-	moved := aboutValues(Changed, status)
-	moved.knownHazards = []probe.Match{status}
+	one := []probe.Match{hall}
 	old := hall
 	old.Since = old.Since.AddDate(0, 0, -1)
 	zigbee := probe.Absence{Device: "zigbee", Seen: "closed without a DISCONNECT", Behind: 9, Detectors: 2}
@@ -89,17 +101,26 @@ func TestWordsForAPhone(t *testing.T) {
 		},
 		{[]Message{aboutWatch(Resolved, zigbee)}, "zigbee is online again", "It was offline for 21 min."},
 		{[]Message{aboutWatch(Resolved, zigbee), again}, "zigbee is offline", "Since 07:39 CET."},
-		{[]Message{repeated, calm}, "hall no longer reports smoke", "Lasted 6 min, until 07:55 CET."},
+		{[]Message{ending(probe.Recovered, true, one)}, "hall no longer reports smoke", "Lasted 6 min, until 07:55 CET."},
 		{
-			[]Message{moved, withEnd(aboutValues(Resolved, status), event, "smoke:0.alarm is false")},
-			"attic no longer reports smoke", "Lasted 6 min, until 07:55 CET.",
+			append(deadPlugs(1), ending(probe.Recovered, false, one)), "hall reported smoke",
+			"Lasted 6 min, until 07:55 CET.\nAlso, plug-0 is offline.",
 		},
-		{append(deadPlugs(1), smoke, calm), "hall reported smoke", "Lasted 6 min, until 07:55 CET.\nAlso, plug-0 is offline."},
-		{[]Message{smoke, aboutValues(Changed, cellar)}, "cellar reports a leak", "Since 07:49 CET.\nAlso, hall reported smoke."},
-		{[]Message{withEnd(calm, hall, "it was forgotten")}, "hall may still report smoke", "Started at 07:49 CET.\nIt was forgotten."},
+		{[]Message{ending(probe.Recovered, false, one, cellar)}, "cellar reports a leak", "Since 07:49 CET.\nAlso, hall reported smoke."},
+		{[]Message{ending(probe.Forgotten, true, one)}, "hall may still report smoke", "Started at 07:49 CET.\nIt was forgotten."},
 		{
-			[]Message{aboutValues(Firing, hall, cellar, alarm("attic", "smoke"))}, "hall and 1 more report smoke",
-			"Since 07:49 CET.\n2 devices report smoke: hall, attic.\nAlso, cellar reports a leak.",
+			[]Message{ending(probe.Recovered, true, freezers(10_000))}, "freezer-0 and 9999 more are back to normal",
+			"freezer-0: lasted 55 min, until 07:55 CET.\nfreezer-1: lasted 55 min, until 07:55 CET.\n" +
+				"freezer-10: lasted 55 min, until 07:55 CET.\n" +
+				"10000 devices are back to normal: freezer-0, freezer-1, freezer-10 and 9997 more.",
+		},
+		{
+			[]Message{ending(probe.NotSelected, true, freezers(1))}, "freezer-0 no longer has an alert",
+			"Started at 07:00 CET.\nThe alert was: T is -4.\nThe rule no longer applies to it.",
+		},
+		{
+			[]Message{aboutValues(Firing, hall, cellar, alarm("attic", "smoke"))}, "attic and 1 more report smoke",
+			"Since 07:49 CET.\n2 devices report smoke: attic, hall.\nAlso, cellar reports a leak.",
 		},
 		{
 			[]Message{aboutValues(Firing, alarm("door", "battery_low"), alarm("gate", "battery_low"))},
@@ -138,7 +159,7 @@ func TestNoLimitRemovesAHazard(t *testing.T) {
 		m.Description = strings.Repeat("long ", 200)
 		ms = append(ms, m)
 	}
-	ms = append(ms, aboutValues(Firing, alarm("kitchen", "gas")), aboutValues(Changed, alarm("hall", "smoke")))
+	ms = append(ms, ending(probe.Recovered, false, []probe.Match{alarm("kitchen", "gas")}, alarm("hall", "smoke")))
 	bodies := make(chan []byte, 1)
 	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		b, _ := io.ReadAll(r.Body)
@@ -161,7 +182,7 @@ func TestNoLimitRemovesAHazard(t *testing.T) {
 		text := fields.Text + fields.Message
 		for _, want := range []string{"leak", "hall", "smoke", "kitchen", "gas"} {
 			if size := len([]rune(text)); !strings.Contains(text, want) || size > limit {
-				t.Errorf("%T: got %d characters, want %q within %d:\n%.5000s", way, size, want, limit, text)
+				t.Errorf("%T: got %d characters, want %q within %d:\n%.300s", way, size, want, limit, text)
 			}
 		}
 		if strings.Contains(string(body), `"absence"`) {

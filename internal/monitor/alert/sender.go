@@ -92,7 +92,7 @@ const (
 	maxWaiting    = 1000             // messages for one receiver; further ones are dropped and logged
 	maxDeliveries = 200              // remembered deliveries
 	sendTime      = 30 * time.Second // timeout of an attempt
-	giveUpAfter   = 6 * time.Hour    // age at which a message is dropped
+	giveUpAfter   = 6 * time.Hour    // age at which a message is dropped, unless it is the last about its alert
 	shutdownTime  = 5 * time.Second  // for delivering pending messages when the program ends
 	repeatEvery   = time.Minute      // interval for repeating incidents to a Repeater
 )
@@ -112,6 +112,8 @@ type senders struct {
 	over sync.WaitGroup
 	done []Delivery
 	sent map[string]Sent // by receiver
+
+	hasUnsavedSpells bool // see Engine.storedSpells
 }
 
 // sender is a receiver with its pending messages.
@@ -136,6 +138,7 @@ type sender struct {
 // group contains the alerts that are sent together.
 type group struct {
 	news     []Message // not delivered yet, oldest first
+	sending  int       // how many of them are in the current attempt
 	due      time.Time // time of the next attempt
 	notified time.Time // time of the last notification, zero if no alert is firing
 	failed   int       // failed attempts since the last success
@@ -222,6 +225,10 @@ func (s *senders) enqueue(m Message) {
 func (s *senders) queue(x *sender, m Message) {
 	x.expect(&m)
 	hazards := m.hazards()
+	m.Group = x.route.of(&m)
+	g := cmp.Or(x.groups[m.Group], &group{})
+	hadNews := len(g.news) > 0
+	g.news = g.news[:g.sending+len(x.withoutOutdated(g.news[g.sending:], &m))]
 	if !x.hasRoom(len(hazards) > 0) {
 		s.drop(x.name, "too many messages are queued", m)
 		x.lost(m, time.Now()) // it follows when there is room
@@ -230,23 +237,15 @@ func (s *senders) queue(x *sender, m Message) {
 	for _, h := range hazards {
 		x.lastHazard = clock.Later(x.lastHazard, h.Since)
 	}
-	m.Group = x.route.of(&m)
-	g := cmp.Or(x.groups[m.Group], &group{})
 	x.groups[m.Group] = g
-	if len(g.news) == 0 {
+	if !hadNews {
 		g.due = time.Now().Add(x.route.Wait)
 		if !g.notified.IsZero() {
 			g.due = clock.Later(g.due, g.notified.Add(x.route.Interval))
 		}
 	}
 	x.expedite(g, m)
-	if !getsEveryMatch(x.route.Way) {
-		m.Older = nil
-	}
 	g.news = append(g.news, m)
-	if len(m.Older) > 0 {
-		dropRepeatedMatches(g.news, m.Key)
-	}
 	background.Wake(x.wake)
 }
 

@@ -124,6 +124,8 @@ func (m *Message) brief() string {
 	switch {
 	case m.Finding != nil:
 		return m.valueBrief()
+	case m.checksAgain() != "":
+		return m.name() + ": " + m.checksAgain()
 	case m.State == Resolved:
 		return fmt.Sprintf("%s, after %v", m.name(), m.lasted())
 	case m.over() || m.cause() == "":
@@ -162,10 +164,10 @@ func because(failure, measured string) string {
 // began returns when the problem began, which may be before the rule became true.
 func (m *Message) began() time.Time { return cmp.Or(m.Began, m.Since) }
 
-// ended returns when the problem ended.
-func (m *Message) ended() time.Time { return cmp.Or(m.Until, m.At) }
+// until returns when the problem ended.
+func (m *Message) until() time.Time { return cmp.Or(m.Until, m.At) }
 
-func (m *Message) lasted() time.Duration { return m.ended().Sub(m.began()).Round(time.Second) }
+func (m *Message) lasted() time.Duration { return m.until().Sub(m.began()).Round(time.Second) }
 
 const inUTC = time.DateTime + " UTC"
 
@@ -187,7 +189,7 @@ const maxReturned = 20
 // Text returns the message in a few lines: what is broken, since when, why, from which location, and what to do.
 func (m *Message) Text() string {
 	if m.Finding != nil {
-		return new(m.withoutOlder()).valueText()
+		return new(m.short()).valueText()
 	}
 	lines := []string{m.word() + ": " + m.name()}
 	say := func(text string, args ...any) { lines = append(lines, oneLine(fmt.Sprintf(text, args...))) }
@@ -196,6 +198,9 @@ func (m *Message) Text() string {
 	}
 	if m.Description != "" {
 		lines = append(lines, m.Probe+": "+m.Description)
+	}
+	if m.checksAgain() != "" {
+		say("%s", m.checksAgain())
 	}
 	m.sayTimes(say)
 	switch {
@@ -208,18 +213,14 @@ func (m *Message) Text() string {
 	if len(m.Returned) > 0 {
 		say("recovered: %s", probe.List(m.Returned, maxReturned, probe.Return.String))
 	}
+	m.sayEnds(say)
 	if len(m.Unmeasured) > 0 && m.Unmeasured[0] != "" {
 		say("no longer measured at: %s", strings.Join(m.Unmeasured, ", "))
 	}
-	switch m.State {
-	case Removed:
-		if m.Last != nil && !m.Last.DeviceRemoved.IsZero() {
-			say("the device was removed")
-			break
-		}
+	if m.isRuleRemoved() {
 		say("the alert, its probe or its location was changed or removed from the configuration, so you will not be " +
 			"notified when the problem ends")
-	case Unmeasured:
+	} else if m.State == Unmeasured {
 		say("the problem may still exist")
 	}
 	m.sayServer(say)
@@ -240,7 +241,7 @@ func (m *Message) sayTimes(say func(string, ...any)) {
 	}
 	switch since := m.timestamp(m.began()); m.State {
 	case Resolved:
-		say("lasted %v, from %s to %s", m.lasted(), since, m.timestamp(m.ended()))
+		say("lasted %v, from %s to %s", m.lasted(), since, m.timestamp(m.until()))
 	case Firing:
 		say("since %s", since)
 	default:

@@ -51,8 +51,8 @@ const (
 	unfinished
 )
 
-// sendIncidents sends the events that follow from the messages. It reorders the messages, so that those which need no
-// further attempt come first.
+// sendIncidents sends the events that follow from the messages. It reorders the messages, and the
+// queued ones with them, so that those which need no further attempt come first.
 func (s *senders) sendIncidents(ctx context.Context, x *sender, way tracker, stamp string, news []Message) error {
 	limits := way.limits()
 	steps := s.stepsFor(x, news, stamp, limits.perAlert)
@@ -127,6 +127,7 @@ func (s *senders) sendSteps(x *sender, steps []step, stamp string, send func([]M
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.hasUnsavedSpells = true
 	for _, st := range steps {
 		x.ledger(st.of.Key).record(st, stamp)
 	}
@@ -147,7 +148,8 @@ func (x *sender) nextRequest(perMinute int, isHazard bool) time.Time {
 
 // conclude sorts the messages by their outcomes, and returns the error of the attempt.
 func (s *senders) conclude(x *sender, news []Message, outcomes map[Key]outcome, err error) error {
-	slices.SortStableFunc(news, func(a, b Message) int { return cmp.Compare(outcomes[a.Key], outcomes[b.Key]) })
+	byOutcome := func(a, b Message) int { return cmp.Compare(outcomes[a.Key], outcomes[b.Key]) }
+	slices.SortStableFunc(news, byOutcome)
 	result := partly{error: err}
 	done := map[Key]bool{}
 	for i := range news {
@@ -163,6 +165,7 @@ func (s *senders) conclude(x *sender, news []Message, outcomes map[Key]outcome, 
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	slices.SortStableFunc(x.groups[news[0].Group].news[:len(news)], byOutcome)
 	for k := range done {
 		maps.DeleteFunc(x.ledgers[k], func(_ incident, e entry) bool { return e.Closed })
 		if len(x.ledgers[k]) == 0 {
@@ -181,6 +184,9 @@ func (s *senders) repeat(ctx context.Context, x *sender, way Repeater) {
 	for _, m := range s.engine.firing(x.name) {
 		isMuted := s.engine.Quiet(m.Key)
 		s.mu.Lock()
+		if r := x.receipts[m.episode()]; r != nil {
+			m.tellMarked(&r.marks)
+		}
 		steps = append(steps, x.ledgers[m.Key].repeats(&m, isMuted)...)
 		s.mu.Unlock()
 	}
@@ -230,7 +236,7 @@ func (s *senders) repeatSteps(ctx context.Context, x *sender, way Repeater, stam
 	defer s.mu.Unlock()
 	for i, st := range steps {
 		if l := x.ledger(st.of.Key); l[st.id].Stamp == "" {
-			l[st.id] = entry{Opened: st.of.At, Severity: ms[i].Severity, Stamp: stamp}
+			l[st.id] = entry{Opened: st.of.At, Severity: ms[i].Severity, Stamp: stamp, HasSeverities: ms[i].HasSeverities}
 		}
 	}
 	return nil

@@ -2,11 +2,9 @@ package alert
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -102,7 +100,10 @@ func withPager(t *testing.T, test func(*testing.T, fleet, *pager)) {
 }
 
 // finds evaluates a run of the rule with the given matches, newest first.
-func (w fleet) finds(matches ...probe.Match) {
+func (w fleet) finds(matches ...probe.Match) { w.e.Evaluate([]probe.Result{finding(matches)}) }
+
+// finding returns a run of the rule.
+func finding(matches []probe.Match) probe.Result {
 	f := &probe.Finding{Severity: "critical", Seen: true, Fingerprint: fmt.Sprint(len(matches), matches[:min(len(matches), 3)])}
 	devices := map[string]bool{}
 	for _, x := range matches {
@@ -111,7 +112,7 @@ func (w fleet) finds(matches ...probe.Match) {
 	f.Devices = len(devices)
 	listed := min(len(matches), probe.MaxListed)
 	f.Matches = matches[:listed]
-	w.e.Evaluate([]probe.Result{{Probe: "r", Start: time.Now(), Finding: f, Older: matches[listed:]}})
+	return probe.Result{Probe: "r", Start: time.Now(), Finding: f, Older: matches[listed:]}
 }
 
 // misses evaluates a run of the probe that misses the given devices.
@@ -287,16 +288,7 @@ func TestIncidentOfAnEarlierReleaseIsReplaced(t *testing.T) {
 		w.fails("p")
 		p.after(time.Minute)
 		w.stop()
-		var stored map[string]any
-		text, err := os.ReadFile(w.o.File)
-		if err := errors.Join(err, json.Unmarshal(text, &stored)); err != nil {
-			t.Fatal(err)
-		}
-		delete(stored, "incidents")
-		text, err = json.Marshal(stored)
-		if err := errors.Join(err, os.WriteFile(w.o.File, text, 0o600)); err != nil {
-			t.Fatal(err)
-		}
+		dropFromFile(t, w.o.File, "incidents", "spells")
 		p.refuses(func(key string) error {
 			if key == hallKey {
 				return Permanent(errors.New("refused"))
@@ -311,7 +303,7 @@ func TestIncidentOfAnEarlierReleaseIsReplaced(t *testing.T) {
 		p.refuses(nil)
 		w.start()
 		w.finds(hallSmoke, cellarLeak)
-		p.expect(t, "both are open", "+"+cellarKey, "+"+hallKey, "-r")
+		p.expect(t, "both are open", "+"+hallKey, "+"+cellarKey, "-r")
 		if got := p.after(2 * time.Hour); got != nil {
 			t.Errorf("afterwards: got %q, want nothing", got)
 		}

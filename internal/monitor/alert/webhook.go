@@ -65,7 +65,7 @@ type payload struct {
 // payloadsOf returns the parts of a notification. See inParts.
 func payloadsOf(ms []Message, size int) (all []payload) {
 	p := payload{Title: Title(ms), Text: Body(ms)}
-	for _, part := range inParts(ms, size) {
+	for _, part := range inParts(withOpenings(ms...), size) {
 		p.Messages = part
 		all = append(all, p)
 	}
@@ -80,7 +80,7 @@ func (w *Webhook) Send(ctx context.Context, ms []Message) error {
 	short := parts[0]
 	short.Messages = nil
 	for _, m := range parts[0].Messages {
-		short.Messages = append(short.Messages, m.withoutOlder())
+		short.Messages = append(short.Messages, m.short())
 	}
 	shortBody, err := w.body(short)
 	if err != nil {
@@ -90,7 +90,7 @@ func (w *Webhook) Send(ctx context.Context, ms []Message) error {
 	if err != nil {
 		return err
 	}
-	if bytes.Equal(first, shortBody) { // there are no older matches, or the template lists none, as for a chat
+	if bytes.Equal(first, shortBody) { // people read all spells, or the template lists none, as for a chat
 		return w.post(ctx, first)
 	}
 	accepted, err := w.postParts(ctx, parts, earlier)
@@ -127,6 +127,7 @@ func (w *Webhook) postParts(ctx context.Context, parts []payload, earlier bodySe
 			}
 		}
 		accepted[sum] = true
+		confirm(ctx, part.Messages...)
 	}
 	return accepted, nil
 }

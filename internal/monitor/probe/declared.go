@@ -127,7 +127,7 @@ func (r *Run) followDeclarations(t *deviceTable, now time.Time) error {
 		isUnknown := o.Matched && !o.wasDeclared && max(d.Heard, d.Away) < began.UnixMilli() // older than this node
 		isRemoved := isMissing && !isUnknown
 		if isRemoved || r.distrusts(&reading.Reading{Quantity: o.quantity(), Topic: o.Topic, Path: o.Path}) {
-			r.endMatch(t, d, endDeclaration, now)
+			r.endMatch(t, d, Redeclared, "", now)
 			o.Over = true
 		}
 	}

@@ -137,6 +137,7 @@ func (p *Probe) Forget(name string) error {
 	case d == nil:
 		return fmt.Errorf("forget %.100q: %w", name, ErrNoDevice)
 	case !d.Gone:
+		t.endAbsence(name, d, Forgotten, time.Now())
 		t.remove(name, d)
 	}
 	return nil

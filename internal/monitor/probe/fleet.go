@@ -198,10 +198,11 @@ func (p *Probe) followUsers(t *deviceTable, now time.Time) {
 			continue
 		}
 		x := p.termsOf(o.Topic, o.Item)
-		isGood := x.isJudged() && p.hasOwnLimits() && o.Bad != "" && p.with(x).judgeText(o.Bad) != bad
-		if isGood || (!x.isSelected && !x.isUnknown) {
-			p.endMatch(t, d, endUser, now)
+		if !x.isSelected && !x.isUnknown {
+			p.endMatch(t, d, NotSelected, "", now)
 			o.Over = true
+		} else if x.isJudged() && p.hasOwnLimits() {
+			p.endIfAccepted(t, d, p.with(x), now)
 		}
 		t.rule.noteUnjudged(o.Device, x)
 	}

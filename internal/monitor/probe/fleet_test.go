@@ -98,8 +98,8 @@ func TestLimitsFollowTheUsers(t *testing.T) {
 	users.all["freezer"]["max"] = "0"
 	users.all["chiller"]["max"] = "-5"
 	b.play(c, "= chiller: t is -4, above its max")
-	if ended := b.listener.table.rule.ended; len(ended) != 1 || ended[0].Recovered() {
-		t.Errorf("got the ends %v, want one without a recovery", ended)
+	if ended := b.listener.table.ended; len(ended) != 1 || ended[0].Reason != WithinNewLimit {
+		t.Errorf("got the ends %v, want one within the new limit", ended)
 	}
 	users.all["chiller"]["role"] = "hot"
 	users.all["oven"]["role"] = "cold"
@@ -206,7 +206,7 @@ func TestFinishedExcursionEndsOnce(t *testing.T) {
 	const times = "from 2026-03-01 09:00 to 09:15 +01:00"
 	b, _ := newFleetBench(t, c)
 	b.play(c, upload+"\n5s\n= f: t has been -4, above -15, "+times+"\n10s\n= f: t has been -4, above -15, "+times+"\n1m\n=")
-	m := b.listener.table.rule.ended[0]
+	m := b.listener.table.ended[0]
 	if m.Words != "t is -19, but matched "+times || m.Since.Format("15:04") != "08:00" || m.Until.Format("15:04") != "08:15" {
 		t.Errorf("got the end %+v, want one from 08:00 to 08:15 UTC", m)
 	}

@@ -2,13 +2,6 @@ package probe
 
 import (
 	"fmt"
-	"go/ast"
-	"go/parser"
-	"go/token"
-	"go/types"
-	"path/filepath"
-	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -54,8 +47,8 @@ func TestOnlyAGoodValueIsARecovery(t *testing.T) {
 			if err := r.checkValues(&b.listener.table, time.Now()); err != nil {
 				t.Fatal(err)
 			}
-			if ended := r.Result.Finding.Ended; len(ended) != 1 || ended[0].Recovered() != want {
-				t.Errorf("%s: got the ended matches %v, want one for which Recovered is %v", message, ended, want)
+			if ended := r.Result.Finding.Ended; len(ended) != 1 || ended[0].EndReason().IsGood() != want {
+				t.Errorf("%s: got the ended matches %v, want one with a recovery: %v", message, ended, want)
 			}
 		})
 	}
@@ -108,9 +101,9 @@ func checkDetector(t *testing.T, q reading.Quantity, title, hazard string) {
 				if len(all) != 1 || (all[0].Value == "") != hidden {
 					t.Fatalf("%s: got the matches %+v, want one", name, all)
 				}
-				if m := all[0]; m.Recovered() != recovered || (!recovered && m.Hazard() != c.want) {
-					t.Errorf("%s: %q has the hazard %q and Recovered %t, want %q and %t",
-						name, m.Words, m.Hazard(), m.Recovered(), c.want, recovered)
+				if m := all[0]; m.EndReason().IsGood() != recovered || (!recovered && m.Hazard() != c.want) {
+					t.Errorf("%s: %q has the hazard %q and a recovery %t, want %q and %t",
+						name, m.Words, m.Hazard(), m.EndReason().IsGood(), c.want, recovered)
 				}
 			}
 			run := &Run{Probe: p}
@@ -120,12 +113,12 @@ func checkDetector(t *testing.T, q reading.Quantity, title, hazard string) {
 			hear(c.good)
 			check("just good", p.Finding(MaxListed).Matches, false)
 			run.checkValue(table, table.all[keyOf(q)], now.Add(leastHold))
-			check("ended", table.rule.ended, true)
+			check("ended", table.ended, true)
 		}
 	}
 }
 
-// The texts are written out, because stored matches have them.
+// The texts are written out, because agents of earlier releases send them.
 func TestStoredEndingsAreNoRecovery(t *testing.T) {
 	for _, words := range []string{
 		"the declaration of its device has changed",
@@ -133,62 +126,8 @@ func TestStoredEndingsAreNoRecovery(t *testing.T) {
 		"its topic was cleared, as after a rename",
 		"it was forgotten",
 	} {
-		if (Match{Words: words, Until: time.Now()}).Recovered() {
+		if (Match{Words: words, Until: time.Now()}).EndReason().IsGood() {
 			t.Errorf("%q counts as a recovery", words)
 		}
 	}
-}
-
-// Recovered takes unknown words for a recovery, so an ending that is not in the table would announce a false all-clear.
-func TestEachEndingIsClassified(t *testing.T) {
-	recoveries := []string{`"a value has come"`, "p.goodWords(d.Value)", "r.goodWords(o)"}
-	endings, texts := endingsInSource(t)
-	for _, source := range endings {
-		if !slices.Contains(recoveries, source) && !slices.Contains(endsWithoutRecovery, texts[source]) {
-			t.Errorf("endMatch gets %s: add its constant to endsWithoutRecovery, or list it here if a good value causes it", source)
-		}
-	}
-	for _, source := range recoveries {
-		if !slices.Contains(endings, source) {
-			t.Errorf("endMatch no longer gets %s: remove it from this test", source)
-		}
-	}
-}
-
-// endingsInSource returns the source of the words in each call of endMatch, and the package's named strings.
-func endingsInSource(t *testing.T) (endings []string, texts map[string]string) {
-	names, err := filepath.Glob("*.go")
-	if err != nil {
-		t.Fatal(err)
-	}
-	texts = map[string]string{}
-	uses := 0
-	for _, name := range slices.DeleteFunc(names, func(name string) bool { return strings.HasSuffix(name, "_test.go") }) {
-		file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.SkipObjectResolution)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for node := range ast.Preorder(file) {
-			switch x := node.(type) {
-			case *ast.ValueSpec:
-				for i, value := range x.Values {
-					if literal, ok := value.(*ast.BasicLit); ok && literal.Kind == token.STRING {
-						texts[x.Names[i].Name], _ = strconv.Unquote(literal.Value) // the parser has checked it
-					}
-				}
-			case *ast.SelectorExpr:
-				if x.Sel.Name == "endMatch" {
-					uses++
-				}
-			case *ast.CallExpr:
-				if method, ok := x.Fun.(*ast.SelectorExpr); ok && method.Sel.Name == "endMatch" {
-					endings = append(endings, types.ExprString(x.Args[2]))
-				}
-			}
-		}
-	}
-	if uses != len(endings) {
-		t.Error("endMatch is used as a value, so its endings cannot be checked")
-	}
-	return endings, texts
 }

@@ -89,6 +89,7 @@ func (p *Probe) hearState(t *deviceTable, name, says string, at time.Time, retai
 				d.Longer = false
 			}
 		} else if d != nil {
+			t.endAbsence(name, d, TopicCleared, at)
 			delete(t.all, name)
 			t.removed = append(t.removed, name)
 		}
@@ -110,7 +111,7 @@ func (p *Probe) hearState(t *deviceTable, name, says string, at time.Time, retai
 		}
 	case !offline:
 		if d.Away != 0 {
-			t.noteRecovery(name, d, time.Duration(at.UnixMilli()-d.Away)*time.Millisecond)
+			t.noteReturn(name, d, time.Duration(at.UnixMilli()-d.Away)*time.Millisecond, at)
 		}
 		d.Away = 0
 	case d.Away == 0:
@@ -159,21 +160,25 @@ func (r *Run) checkStates(t *deviceTable, now time.Time) error {
 			d.Longer = true
 		}
 		away := r.timeAway(t, d, now)
-		if !t.stillMonitored(name, d, now, away, r.ForgetAfter) {
+		if !r.stillMonitored(t, name, d, now, away) {
 			continue
 		}
 		there++
-		if d.unclear {
+		switch {
+		case d.unclear:
 			unclear = append(unclear, name)
-		} else if d.Away != 0 && away >= r.Silent {
+			t.endAbsence(name, d, Unknown, now)
+		case d.Away != 0 && away >= r.Silent:
 			offline = append(offline, name)
 			d.Reported = true
+		default: // a message would have ended the report already
+			t.endAbsence(name, d, WithinNewLimit, now)
 		}
 		t.noteAbsence(d, away, r.Silent, now)
 	}
 	r.Result.Values["devices_offline"] = float64(len(offline))
 	back, err := t.reportChanges(r, there, "online again")
-	r.Result.Silent = t.missing(offline)
+	r.reportMissing(t, offline, func(d *device) int64 { return d.Away })
 	switch {
 	case err != nil:
 		return err

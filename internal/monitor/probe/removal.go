@@ -12,27 +12,23 @@ type Removal struct {
 	Fields map[string]bool // of discovered values, which may share their topic with other devices
 }
 
-// RemoveDevice forgets a removed device, unless the configuration lists it, and reports whether a run has
-// reported it. Unlike after Forget, a rule matches the next bad value, which may come from a new device.
-func (p *Probe) RemoveDevice(x Removal) (wasReported bool) {
+// RemoveDevice forgets a removed device, unless the configuration lists it. Unlike after Forget, a rule matches the
+// next bad value, which may come from a new device.
+func (p *Probe) RemoveDevice(x Removal) {
 	if p.sight != nil { // a watch is removed as a whole
-		return false
+		return
 	}
 	t := &p.listener.table
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for name, d := range t.all {
-		isReported := d.Reported
 		switch o := d.Value; {
 		case o != nil && !o.Over && name != awaitedKey && (x.Topics[o.Topic] || x.Fields[o.Field]):
-			p.endMatch(t, d, endRemoved, time.Now())
+			p.endMatch(t, d, DeviceRemoved, "", time.Now())
 			o.Over = true
 		case o == nil && !d.Gone && !slices.Contains(p.Devices, name) && (x.Names[name] || x.Topics[topicOf(t.filter, name)]):
+			t.endAbsence(name, d, DeviceRemoved, time.Now())
 			t.remove(name, d)
-		default:
-			continue
 		}
-		wasReported = wasReported || isReported
 	}
-	return wasReported
 }

@@ -55,7 +55,7 @@ func (t *deviceTable) noteMessage(name string, at time.Time, retained bool) {
 	d, quiet := t.hear(name, at, retained)
 	if d != nil && !retained {
 		t.revive(name, d)
-		t.noteRecovery(name, d, quiet)
+		t.noteReturn(name, d, quiet, at)
 	}
 }
 
@@ -179,19 +179,21 @@ func (r *Run) checkSilence(t *deviceTable, now time.Time) error {
 	var silent []string
 	for name, d := range t.all {
 		quiet := listened - d.Listened
-		if !t.stillMonitored(name, d, now, quiet, r.ForgetAfter) {
+		if !r.stillMonitored(t, name, d, now, quiet) {
 			continue
 		}
 		if quiet > r.Silent+d.grace(r.Silent) {
 			silent = append(silent, name)
 			d.Reported = true
+		} else { // a message would have ended the report already
+			t.endAbsence(name, d, WithinNewLimit, now)
 		}
 		t.noteSilence(d, quiet, r.Silent, now)
 		there++
 	}
 	r.Result.Values["devices_silent"] = float64(len(silent))
 	back, err := t.reportChanges(r, there, "heard again")
-	r.Result.Silent = t.missing(silent)
+	r.reportMissing(t, silent, func(d *device) int64 { return d.Heard })
 	if err != nil {
 		return err
 	}

@@ -72,7 +72,6 @@ type ruleTable struct {
 	ruleFacts
 	stored       ruleFacts                  // as last written to the file
 	cleared      map[string]bool            // topics that were cleared since the last run
-	ended        []Match                    // recent ends of matches, newest first
 	unreadable   map[string]unreadableValue // by key, or by topic for a whole message; at most MaxListed
 	format       payloadFormat
 	past         rulePast
@@ -336,7 +335,7 @@ func (p *Probe) deviceOf(name string) string {
 func (p *Probe) noteUpdate(t *deviceTable, key, text string, at time.Time, retained bool) {
 	d, _ := t.hear(key, at, retained)
 	if awaited := t.all[awaitedKey]; awaited != nil && !awaited.Value.Over {
-		p.endMatch(t, awaited, "a value has come", at)
+		p.endMatch(t, awaited, Recovered, "a value has come", at)
 		awaited.Value.Over = true
 	}
 	if retained {
@@ -344,7 +343,7 @@ func (p *Probe) noteUpdate(t *deviceTable, key, text string, at time.Time, retai
 	}
 	d.Value.Good = text
 	if d.Value.Matched {
-		p.endMatch(t, d, p.goodWords(d.Value), at)
+		p.endMatch(t, d, Recovered, p.goodWords(d.Value), at)
 	}
 	d.Gone = false
 	d.Away = at.UnixMilli()
@@ -391,22 +390,18 @@ func (p *Probe) matchIfDue(t *deviceTable, d *device, now time.Time) {
 	}
 }
 
-// endMatch ends the match of an entry, if it has one. words says why. Unless a good value ends the match, words must be
-// in endsWithoutRecovery.
-func (p *Probe) endMatch(t *deviceTable, d *device, words string, until time.Time) {
-	if d.Reported {
-		m := p.matchOf(d)
-		m.Words = words
-		m.Until = until.UTC().Round(0)
-		m.noted = time.Now()
-		limit := MaxListed
-		if m.Quantity().IsDetector() {
-			limit = maxHazards
-		}
-		t.rule.ended = append([]Match{m}, t.rule.ended[:min(len(t.rule.ended), limit-1)]...)
+// endIfAccepted ends the entry of a value that a changed limit accepts. rule has the limits of the value's device.
+func (p *Probe) endIfAccepted(t *deviceTable, d *device, rule *Check, now time.Time) {
+	o := d.Value
+	switch verdict := rule.judgeText(o.Bad); {
+	case o.Bad == "" || verdict == bad:
+		return
+	case verdict >= good && rule.hasLimit():
+		p.endMatch(t, d, WithinNewLimit, o.label()+" is "+p.describe(o, o.Bad)+", within the new limit", now)
+	default: // the rule looks for something else now, which says nothing about the value
+		p.endMatch(t, d, NotSelected, endRule, now)
 	}
-	d.Reported = false
-	d.Value.Matched = false
+	o.Over = true
 }
 
 // adopt ends the entries that an earlier form of the rule has left, unless the present form would have made them too.
@@ -429,10 +424,11 @@ func (r *Run) adopt(t *deviceTable, now time.Time) {
 		if !r.hasOwnLimits() {
 			o.Crossed = ""
 		}
-		isGood := o.Bad != "" && !r.hasAnyField() && !r.hasOwnLimits() && r.judgeText(o.Bad) != bad
-		if !isCovered || isGood {
-			r.endMatch(t, d, endRule, now)
+		if !isCovered {
+			r.endMatch(t, d, NotSelected, endRule, now)
 			o.Over = true
+		} else if !r.hasAnyField() && !r.hasOwnLimits() {
+			r.endIfAccepted(t, d, &r.Check, now)
 		}
 	}
 }
@@ -480,7 +476,7 @@ func (r *Run) checkValues(t *deviceTable, now time.Time) error {
 			d.Reported = true
 			t.rule.clear(o.Topic)
 		case cleared[o.Topic]:
-			r.endMatch(t, d, endCleared, now)
+			r.endMatch(t, d, TopicCleared, "", now)
 			o.Over = true
 		case r.Silent > 0:
 			r.checkUpdates(t, key, d, now)
@@ -488,14 +484,18 @@ func (r *Run) checkValues(t *deviceTable, now time.Time) error {
 			r.checkValue(t, d, now)
 		}
 	}
-	r.report(t, now)
+	r.report(t)
 	return r.ruleFailure(t)
 }
 
 func (r *Run) checkUpdates(t *deviceTable, key string, d *device, now time.Time) {
 	quiet := t.time(now) - d.Listened
-	d.Value.Matched = t.stillMonitored(key, d, now, quiet, r.ForgetAfter) && quiet > r.Silent+d.grace(r.Silent)
-	d.Reported = d.Value.Matched
+	isOverdue := r.stillMonitored(t, key, d, now, quiet) && quiet > r.Silent+d.grace(r.Silent)
+	if !isOverdue {
+		r.endMatch(t, d, WithinNewLimit, "", now) // an update would have ended the match already
+	}
+	d.Value.Matched = isOverdue
+	d.Reported = isOverdue
 	t.noteSilence(d, quiet, r.Silent, now)
 }
 
@@ -507,7 +507,7 @@ func (r *Run) checkValue(t *deviceTable, d *device, now time.Time) {
 		if last := t.rule.latest[keyOf(o.quantity())]; last != nil { // a device may send the same readings again
 			last.reported = append(last.reported[max(len(last.reported)-maxEarlier+1, 0):], period{From: d.Away, To: o.GoodAt})
 		}
-		r.endMatch(t, d, r.goodWords(o), time.UnixMilli(o.GoodAt))
+		r.endMatch(t, d, Recovered, r.goodWords(o), time.UnixMilli(o.GoodAt))
 		o.Over = true
 		return
 	}
@@ -549,7 +549,7 @@ func (p *Probe) forgetValues(t *deviceTable, name string) error {
 			continue
 		}
 		err = nil
-		p.endMatch(t, d, endForgotten, time.Now())
+		p.endMatch(t, d, Forgotten, "", time.Now())
 		if o.GoodAt != 0 { // the good value has come already
 			o.Over = true
 		} else if !d.Gone {

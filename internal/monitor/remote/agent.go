@@ -198,19 +198,6 @@ func (a *Agent) Ship(rs []probe.Result) {
 	}
 }
 
-// maxOlder limits the older matches in a result, because an agent sends them again with each run.
-const maxOlder = 500
-
-// shippedResult is a result as an agent sends it. Unlike the history, it has the older matches of a rule.
-type shippedResult struct {
-	*probe.Result
-	Older []probe.Match `json:"older,omitempty"`
-}
-
-func toShip(r *probe.Result) shippedResult {
-	return shippedResult{r, r.Older[:min(len(r.Older), maxOlder)]}
-}
-
 // pack encodes as many results as fit into one message.
 func pack(rs []probe.Result) (n int, b []byte, err error) {
 	b = []byte("[")

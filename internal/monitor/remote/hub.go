@@ -222,7 +222,7 @@ func (h *Hub) read(location string, b []byte) ([]probe.Result, error) {
 		if err := json.Unmarshal(element, &shipped); err != nil {
 			return nil, fmt.Errorf("decode the results: %w", err)
 		}
-		r.Older = shipped.Older
+		shipped.unpack()
 		if r.Probe == "" || r.Scheduled.IsZero() || r.Scheduled.After(time.Now().Add(time.Hour)) {
 			return nil, errors.New("a result has no probe name or an implausible time")
 		}

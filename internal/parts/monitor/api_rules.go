@@ -22,6 +22,7 @@ type MatchInfo struct {
 	Words    string    `json:"words" doc:"The value and the limit, as a sentence."`
 	Text     string    `json:"text" doc:"The same sentence with a readable label and value, as the web UI shows it."`
 	Since    time.Time `json:"since"`
+	Notified []string  `json:"notified,omitempty" doc:"Receivers that were told of this match, by name or in a count."`
 }
 
 // Concerned names the devices that a probe or an alert is about.
@@ -31,11 +32,14 @@ type Concerned struct {
 	Matches  []MatchInfo `json:"matches,omitempty" show:"json" doc:"The 20 most recent matches."`
 }
 
-// concerned describes the devices of a probe. id is that of the probe's own device, or "".
-func concerned(id string, devices int, matches []probe.Match) Concerned {
+// concerned describes the devices of a probe.
+func (m Monitoring) concerned(name string, devices int, matches []probe.Match) Concerned {
+	id := m.Alerts.Device(name)
 	c := Concerned{DeviceID: id, Matching: devices}
-	for _, m := range matches {
-		c.Matches = append(c.Matches, MatchInfo{m.Device, m.DeviceID, m.Topic, m.Field, m.Key, m.Value, m.Words, m.Readable(), m.Since})
+	for _, x := range matches {
+		c.Matches = append(c.Matches, MatchInfo{
+			x.Device, x.DeviceID, x.Topic, x.Field, x.Key, x.Value, x.Words, x.Readable(), x.Since, m.Alerts.Notified(name, x),
+		})
 	}
 	if id == "" && devices == 1 && len(matches) > 0 {
 		c.DeviceID = matches[0].DeviceID
@@ -46,7 +50,7 @@ func concerned(id string, devices int, matches []probe.Match) Concerned {
 // concernedBy describes the devices of a probe with the finding of its alert, which may be nil.
 func (m Monitoring) concernedBy(name string, f *probe.Finding) Concerned {
 	f = cmp.Or(f, new(probe.Finding))
-	return concerned(m.Alerts.Device(name), f.Devices, f.Matches)
+	return m.concerned(name, f.Devices, f.Matches)
 }
 
 // RuleStatus is the state of a probe of the kind value. For a watch it has only the device.
@@ -66,7 +70,7 @@ func (m Monitoring) ruleStatuses() func(name string) RuleStatus {
 	}
 	return func(name string) RuleStatus {
 		r := rules[name]
-		devices := concerned(m.Alerts.Device(name), r.Devices, r.Matches)
+		devices := m.concerned(name, r.Devices, r.Matches)
 		return RuleStatus{r.Condition, m.Monitor.RuleTitle(name), r.Status, r.Problem, devices}
 	}
 }

@@ -1,0 +1,97 @@
+package alert
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/spell"
+)
+
+// Earlier releases store no spells, and drop them if one of their nodes takes over. So spells can be adopted at any
+// start, from what those releases do store.
+
+// adoptAll prepares the alerts and the waiting messages of an earlier release. The engine is not in use yet.
+func (e *Engine) adoptAll(stored *state) {
+	for _, a := range e.alerts {
+		if a.Firing() {
+			e.adoptSpells(a)
+		}
+	}
+	for _, ms := range stored.Waiting {
+		for i := range ms {
+			ms[i].keepAsStored(stored.Older)
+		}
+	}
+}
+
+// adoptSpells creates spells for a firing alert of an earlier release. Its finding has only the newest matches, so the
+// first run must supply the others.
+func (e *Engine) adoptSpells(a *Alert) {
+	open := e.spellsOf(a.Probe)
+	if a.Finding != nil {
+		for _, x := range a.Finding.Matches {
+			open.Add(x, []string{a.Location})
+		}
+		a.isAdopting = true
+		a.failure = a.Finding.Fingerprint
+		e.adoptMarks(a, !a.hasUntoldFingerprint())
+		return
+	}
+	missing := slices.Clone(a.Silent)
+	for _, x := range e.senders.ways { // the last run may have failed before it could list them
+		for id, known := range x.ledgers[a.Key] {
+			if id.Device != "" && !known.Closed {
+				missing = append(missing, id.Device)
+			}
+		}
+	}
+	if len(missing) == 0 || a.Absence != nil {
+		return
+	}
+	for _, name := range missing {
+		open.Add(probe.Match{Device: name, Words: "missing", Since: a.Since}, nil)
+	}
+	e.adoptMarks(a, true)
+}
+
+// adoptMarks marks the open spells of an alert without a notification; mu is held.
+func (e *Engine) adoptMarks(a *Alert, isTold bool) {
+	open := e.spellsOf(a.Probe)
+	a.announced.Add(open, true)
+	e.senders.mu.Lock()
+	defer e.senders.mu.Unlock()
+	e.senders.hasUnsavedSpells = true
+	for _, x := range e.senders.ways {
+		if r := x.receipts[a.episode()]; r != nil {
+			r.marks.Add(open, isTold && r.Owed.IsZero())
+		}
+	}
+}
+
+// keepAsStored prepares a waiting message of an earlier release. older holds the older matches of all such messages.
+func (m *Message) keepAsStored(older [][]probe.Match) {
+	if n := m.OlderNumber; n > 0 && n <= len(older) {
+		m.Older = older[n-1]
+	}
+	m.OlderNumber = 0
+	m.AsStored = m.Finding != nil || (m.PerDevice && m.Last != nil)
+	m.Page, _, _ = strings.Cut(m.Link, devicePath)
+	if m.Finding != nil {
+		m.Unlisted = spell.Unlisted(m.Finding, slices.Concat(m.Finding.Matches, m.Older))
+	}
+}
+
+// storedViews returns the spells that a waiting message of an earlier release lists.
+func (m *Message) storedViews() spell.Views {
+	run := m.Last
+	if m.Finding != nil {
+		run = &probe.Result{Finding: m.Finding, Older: m.Older}
+	}
+	listed, _ := spell.ReportedBy(run)
+	open, ended := spell.Unmarked(listed, m.Ended, !m.Missed)
+	if m.over() {
+		return ended
+	}
+	return append(open, ended...)
+}
