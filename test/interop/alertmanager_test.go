@@ -8,13 +8,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 )
 
-// TestAlertmanagerNotifiesOfEachHazard checks that a second hazard reaches people while the first lasts, and that each
-// is resolved on its own.
-func TestAlertmanagerNotifiesOfEachHazard(t *testing.T) {
-	t.Parallel()
-	notified := new(logBuffer)
+// startAlertmanager starts an Alertmanager with the grouping and the inhibit rule of Debian's configuration. It returns
+// its address, and a line for each notification that people get.
+func startAlertmanager(t *testing.T) (address string, notified *logBuffer) {
+	notified = new(logBuffer)
 	people := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		var notification struct {
 			Alerts []struct {
@@ -31,23 +31,32 @@ func TestAlertmanagerNotifiesOfEachHazard(t *testing.T) {
 		}
 		fmt.Fprintf(notified, "[%s]\n", strings.Join(states, ", "))
 	}))
-	defer people.Close()
+	t.Cleanup(people.Close)
 
 	manager := newService(t)
 	manager.command = []string{"prometheus-alertmanager", "--web.listen-address", manager.tcp, "--cluster.listen-address=",
 		"--storage.path", filepath.Join(manager.data, "storage"), "--config.file", manager.file("alertmanager.yml", fmt.Sprintf(`
-route: {receiver: people, group_by: [alertname], group_wait: 0s, group_interval: 1s}
+route: {receiver: people, group_by: [alertname, cluster, service], group_wait: 0s, group_interval: 1s}
+inhibit_rules:
+  - {source_match: {severity: critical}, target_match: {severity: warning}, equal: [alertname, cluster, service]}
 receivers: [{name: people, webhook_configs: [{url: %q}]}]
 `, people.URL))}
 	manager.start()
+	return manager.tcp, notified
+}
 
+// TestAlertmanagerNotifiesOfEachHazard checks that a second hazard reaches people while the first lasts, and that each
+// is resolved on its own.
+func TestAlertmanagerNotifiesOfEachHazard(t *testing.T) {
+	t.Parallel()
+	manager, notified := startAlertmanager(t)
 	b := newSinkBroker(t, noWeb+"monitor: {config: monitor.yaml}\n")
 	b.file("monitor.yaml", fmt.Sprintf(`
 group_wait: 100ms
 notify: [{name: ops, alertmanager: {url: "http://%s"}}]
 probes:
   - {name: detectors, kind: value, target: "mqtt://%s", subscribe: home/+, field: [water_leak, smoke], is: "true", interval: 1s}
-`, manager.tcp, b.tcp))
+`, manager, b.tcp))
 	b.start()
 
 	b.ctl("message", "publish", "--retain", "home/cellar", `{"water_leak": true}`)
@@ -56,4 +65,30 @@ probes:
 	awaitText(t, "[cellar firing, hall firing]", notified.String)
 	b.ctl("message", "publish", "--retain", "home/cellar", "") // unlike a good value, this ends the match at once
 	awaitText(t, "[cellar resolved, hall firing]", notified.String)
+}
+
+// TestAlertmanagerNotifiesOfOneRecovery checks that one freezer recovers while another stays warm, and that the critical
+// alert of another rule hides neither.
+func TestAlertmanagerNotifiesOfOneRecovery(t *testing.T) {
+	t.Parallel()
+	manager, notified := startAlertmanager(t)
+	b := newSinkBroker(t, noWeb+"monitor: {config: monitor.yaml}\n")
+	b.file("monitor.yaml", fmt.Sprintf(`
+group_wait: 100ms
+notify: [{name: ops, alertmanager: {url: "http://%s"}}]
+probes:
+  - {name: pumps, kind: value, target: "mqtt://%[2]s", subscribe: pumps/+, above: 90, interval: 1s}
+  - {name: freezers, kind: value, target: "mqtt://%[2]s", subscribe: cold/+, above: -15, interval: 1s, severity: warning}
+`, manager, b.tcp))
+	b.start()
+
+	b.ctl("message", "publish", "--retain", "pumps/well", "120")
+	awaitText(t, "[well firing]", notified.String)
+	b.ctl("message", "publish", "--retain", "--", "cold/a", "-4")
+	b.ctl("message", "publish", "--retain", "--", "cold/b", "-4")
+	awaitText(t, "[a firing, b firing]", notified.String)
+	b.ctl("message", "publish", "--", "cold/a", "-4") // two readings close together keep the wait short
+	b.ctl("message", "publish", "--", "cold/a", "-20")
+	time.Sleep(time.Minute) // a value must stay good for this long
+	awaitText(t, "[a resolved, b firing]", notified.String)
 }
