@@ -1,6 +1,7 @@
 package alert
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -46,7 +47,7 @@ func (e *Engine) adoptSpells(a *Alert) {
 			}
 		}
 	}
-	if len(missing) == 0 || a.Absence != nil {
+	if len(missing) == 0 || a.Absence != nil || !a.Clear.IsZero() {
 		return
 	}
 	for _, name := range missing {
@@ -89,6 +90,9 @@ func (m *Message) storedViews() spell.Views {
 		run = &probe.Result{Finding: m.Finding, Older: m.Older}
 	}
 	listed, _ := spell.ReportedBy(run)
+	for i := range listed {
+		listed[i].Since = cmp.Or(listed[i].Since, m.Since)
+	}
 	open, ended := spell.Unmarked(listed, m.Ended, !m.Missed)
 	if m.over() {
 		return ended

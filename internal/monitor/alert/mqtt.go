@@ -93,7 +93,7 @@ func (q *MQTT) publish(ctx context.Context, c *client.Client, m *Message) error 
 	} else {
 		parts = parts[1:]
 	}
-	if err != nil || len(m.open)+len(m.ended) == 0 {
+	if err != nil || (m.Finding == nil && len(m.ended) == 0) {
 		return err
 	}
 	for _, part := range parts {

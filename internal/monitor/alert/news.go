@@ -3,6 +3,7 @@ package alert
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/monitor/spell"
@@ -48,6 +49,9 @@ func (m *Message) tell(all spell.Views) {
 	case len(m.ended) > 0 && m.over():
 		m.setFinding(listedEnds, m.ended.Devices())
 		m.Began, m.Until = m.ended.Period()
+	}
+	if m.State != Resolved {
+		m.Until = time.Time{}
 	}
 	m.Summary = cmp.Or(own, m.brief())
 }

@@ -22,8 +22,7 @@ const maxMissed = 20_000
 // InUse reports whether spells have ever been added.
 func (k *Marks) InUse() bool { return k.isTold != nil }
 
-// Add marks the spells that have no mark yet. Beyond maxMissed, it only counts the oldest of those that the receiver
-// has missed, hazards aside.
+// Add marks the spells that have no mark yet.
 func (k *Marks) Add(open Open, isTold bool) {
 	if k.isTold == nil {
 		k.isTold = map[*Spell]bool{}
@@ -33,6 +32,11 @@ func (k *Marks) Add(open Open, isTold bool) {
 			k.isTold[s] = isTold
 		}
 	}
+	k.limit()
+}
+
+// limit only counts the oldest spells beyond maxMissed, hazards aside.
+func (k *Marks) limit() {
 	var missed []*Spell
 	for s, isTold := range k.isTold {
 		if s.end != nil && !isTold && s.name.Hazard == "" {
@@ -55,11 +59,13 @@ func (k *Marks) Inherit(earlier *Marks) {
 	if len(earlier.isTold) == 0 {
 		return
 	}
-	maps.Copy(earlier.isTold, k.isTold)
-	k.isTold = earlier.isTold
+	if k.isTold == nil {
+		k.isTold = map[*Spell]bool{}
+	}
+	maps.Copy(k.isTold, earlier.isTold)
 	k.Omitted += earlier.Omitted
 	*earlier = Marks{}
-	k.Add(nil, false)
+	k.limit()
 }
 
 // Withdraw removes the marks of the spells that the receiver has not been told of.
