@@ -65,7 +65,8 @@ func (e *Engine) adoptMarks(a *Alert, isTold bool) {
 	e.senders.hasUnsavedSpells = true
 	for _, x := range e.senders.ways {
 		if r := x.receipts[a.episode()]; r != nil {
-			r.marks.Add(open, isTold && r.Owed.IsZero())
+			isGivenUp := !r.Owed.IsZero() && x.canResend(a.Key) // otherwise a waiting message has the spells
+			r.marks.Add(open, isTold && !isGivenUp)
 		}
 	}
 }

@@ -67,7 +67,7 @@ func (e *Engine) Notified(name string, x probe.Match) (ways []string) {
 // knows reports whether the receiver has got the start of a spell, with its present settings; mu is held.
 func (x *sender) knows(a *Alert, s *spell.Spell) bool {
 	r := x.receipts[a.episode()]
-	return r != nil && r.marks.Knows(s) && (r.Stamp == x.stamp || r.Arrived.IsZero())
+	return r != nil && r.marks.Knows(s) && r.Stamp == x.stamp
 }
 
 // owner says in the state file whether marks belong to a receipt or, without a receiver, to an alert.
