@@ -50,6 +50,16 @@ type StatusNotice struct {
 	Services []string // titles; none: all
 	Text     string
 	From, To time.Time
+	Up       time.Duration // how long the services worked between the outages of an incident
+}
+
+// Length says how long the services were down.
+func (n StatusNotice) Length() string {
+	whole := span(n.From, n.To)
+	if down := span(n.From, n.To.Add(-n.Up)); down != whole {
+		return "down for " + down + " within " + whole
+	}
+	return "for " + whole
 }
 
 //go:embed status.tmpl

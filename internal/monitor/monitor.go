@@ -39,6 +39,7 @@ type Monitor struct {
 	queue   queue                    // probes with a next run
 	places  map[series.Series]*Place // latest results from agents
 	tallies tallies
+	retired map[string]time.Time // when a name was freed for a new probe
 }
 
 // job is a scheduled probe.
@@ -80,6 +81,7 @@ func New(c *Config, store *series.Store, log *slog.Logger, listeners ...func([]p
 		full:      make(chan struct{}, 1),
 		jobs:      map[string]*job{},
 		places:    map[series.Series]*Place{},
+		retired:   map[string]time.Time{},
 		tallies:   tallies{all: map[series.Series]*Tally{}},
 	}
 	m.SetConfig(c)
@@ -363,6 +365,7 @@ func (m *Monitor) collect() {
 		for range len(m.results) {
 			all = append(all, <-m.results)
 		}
+		all = m.withoutRetired(all)
 		m.logFailure("append to", m.store.Append(all))
 		m.report(all, true)
 	}

@@ -112,6 +112,7 @@ func (s *Service) SetConfig(c *Config) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.file = c
+	s.Monitor.retireReplaced(c)
 	s.apply()
 	if s.Hub != nil && c.Agents != nil {
 		s.Hub.Allow(c.Locations)

@@ -121,18 +121,18 @@ func (r record) verdict() (verdict, error) {
 	if err != nil || x.Severity == slo.None {
 		return verdict{}, err
 	}
-	b, err := r.budget()
+	b, _, err := r.budget()
 	return verdict{holds: true, severity: x.Severity.String(), cause: r.spending(x, b)}, err
 }
 
-// budget returns the state of the error budget over the objective's whole window.
-func (r record) budget() (slo.Budget, error) {
+// budget returns the state of the error budget over the objective's whole window, and the runs in it.
+func (r record) budget() (_ slo.Budget, runs uint64, _ error) {
 	all, err := r.Counts(r.Window)
 	if err != nil {
-		return slo.Budget{}, err
+		return slo.Budget{}, 0, err
 	}
 	covered, err := r.Covered(r.Window)
-	return r.Budget(all, covered), err
+	return r.Budget(all, covered), all.Runs, err
 }
 
 // spending describes how fast the budget is being spent.
@@ -179,6 +179,9 @@ type Progress struct {
 	// Burn is the rate at which the budget was spent in the last hour. At 1 the budget lasts exactly for the
 	// window.
 	Burn float64
+	// Runs counts the runs in the window, and RecentRuns those in the last hour. Without runs, Budget and Burn
+	// have no meaning.
+	Runs, RecentRuns uint64
 }
 
 // Objectives returns the state of all objectives for each of their probes, sorted by name.
@@ -202,7 +205,8 @@ func (e *Engine) Objectives(now time.Time) ([]Progress, error) {
 		hour, err := h.Counts(time.Hour)
 		if err == nil {
 			x.Burn = x.ProbeObjective.Burn(hour)
-			x.Budget, err = h.budget()
+			x.RecentRuns = hour.Runs
+			x.Budget, x.Runs, err = h.budget()
 		}
 		if err != nil {
 			return nil, fmt.Errorf("evaluate the objective %s: %w", x.Objective, err)

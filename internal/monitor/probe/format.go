@@ -8,20 +8,19 @@ import (
 	"unicode/utf8"
 
 	"github.com/myelin-mqtt/myelin/internal/payload/reading"
-	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// payloadFormat is what a rule knows about the payloads on its topic, until it sees its first value.
+// payloadFormat is what a rule knows about the payloads on its topics, until it sees its first value.
 type payloadFormat struct {
 	scope    string // see Probe.scope
 	readable bool   // some payload had fields or a value
 	fault    string // why the rule cannot read them
 }
 
-// noteFormat finds a rule that can never see a value, because its only topic carries data in another format. A wildcard
-// also covers unrelated topics, and a rule with Silent reports the missing value itself.
+// noteFormat finds a rule that has seen only data in another format than the one that it reads. A rule with Silent
+// reports the missing value itself.
 func (p *Probe) noteFormat(t *deviceTable, name string, payload []byte, covered []reading.Reading) {
-	if t.rule.Seen == p.scope || topic.HasWildcard(p.Subscribe) || p.Silent > 0 || p.hasAnyField() || p.isDeclared() {
+	if t.rule.Seen == p.scope || p.Silent > 0 || p.hasAnyField() || p.isDeclared() {
 		return
 	}
 	f := &t.rule.format
@@ -31,10 +30,10 @@ func (p *Probe) noteFormat(t *deviceTable, name string, payload []byte, covered 
 	isValue := func(v reading.Reading) bool { return p.judge(&v) != noValue }
 	switch {
 	case f.readable || reading.IsCommand(name):
-	case slices.ContainsFunc(covered, isValue) || !isScalar(payload):
+	case slices.ContainsFunc(covered, isValue) || (len(p.Field) > 0 && !isScalar(payload)):
 		f.readable = true
 		f.fault = ""
-	case p.looksLikeData(string(bytes.TrimSpace(payload))):
+	case p.aimsAt(name) && p.looksLikeData(string(bytes.TrimSpace(payload))):
 		wanted := "a short text"
 		if len(p.Field) > 0 {
 			wanted = "a JSON object"
@@ -46,6 +45,16 @@ func (p *Probe) noteFormat(t *deviceTable, name string, payload []byte, covered 
 			f.fault += fmt.Sprintf(": %.40q", payload)
 		}
 	}
+}
+
+// aimsAt reports whether the rule expects its value on a topic that its filter covers. A filter with at most one + has
+// one topic for each device. A wider one also covers unrelated topics, so the rule must name the topic's last level.
+func (p *Probe) aimsAt(name string) bool {
+	if !strings.Contains(p.Subscribe, "#") && strings.Count(p.Subscribe, "+") <= 1 {
+		return true
+	}
+	last := name[strings.LastIndexByte(name, '/')+1:]
+	return strings.HasSuffix(p.Subscribe, "/"+last) || slices.Contains(p.Field, last)
 }
 
 // isScalar reports whether a payload is neither an object nor an array in JSON or CBOR.

@@ -161,6 +161,22 @@ func TestRules(t *testing.T) {
 		"text under a wildcard": {leak, `
 			z/plug/power 21.5
 			= no value seen yet`},
+		"bare numbers on one topic of each device": {Check{Subscribe: "freezers/+", Field: []string{"t"}, Above: new(-15.0)}, `
+			freezers/a 21.5
+			= a: the rule cannot read t, because the payload is not a JSON object: "21.5"
+			freezers/b {"t":-20}
+			=`},
+		"bare numbers under a wide filter": {Check{Subscribe: "s/#", Field: []string{"temp"}, Above: new(-15.0)}, `
+			s/plug/power 40
+			= no value seen yet
+			s/freezer/temp 21.5
+			= freezer/temp: the rule cannot read temp, because the payload is not a JSON object: "21.5"`},
+		"other topics of a Tasmota": {Check{Subscribe: "+/plug/+", Field: []string{"ENERGY.Power"}, Above: new(0.0)}, `
+			stat/plug/POWER 1
+			= no value seen yet`},
+		"JSON for a rule without a field": {Check{Subscribe: "shed/t", Above: new(30.0)}, `
+			shed/t {"t":35}
+			= shed/t: the rule cannot read t, because the payload is not a number: "{\"t\":35}"`},
 		"a door": {Check{Subscribe: "zigbee2mqtt/#", Field: []string{"contact"}, Is: "false"}, `
 			zigbee2mqtt/door {"contact":false}
 			= door: contact is false (open)`},

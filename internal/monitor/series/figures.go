@@ -15,6 +15,9 @@ type Figures struct {
 	Failed [probe.Classes]uint64
 	// ExcludedRuns and ExcludedFailed count the runs that are ignored in the adjusted availability.
 	ExcludedRuns, ExcludedFailed uint64
+	// Matched counts the successful runs in which a rule had a match, and Unseen those in which it had not seen a value
+	// yet. Neither counts excluded runs.
+	Matched, Unseen uint64
 	// Phases contains the durations of successful phases. PublishBytes and SubscribeBytes contain the sizes of sent
 	// and received payloads.
 	Phases                       [probe.Phases]Hist
@@ -35,6 +38,13 @@ func (f *Figures) Add(r *probe.Result) {
 		f.Failed[min(r.Class, probe.Classes-1)]++
 		if r.Excluded != "" {
 			f.ExcludedFailed++
+		}
+	}
+	if r.Kind == probe.KindValue && r.Class == probe.OK && r.Excluded == "" {
+		if r.Values["devices_matching"] > 0 {
+			f.Matched++
+		} else if r.Message == probe.NoValueSeen { // a stored run has no Finding
+			f.Unseen++
 		}
 	}
 	for _, s := range r.Spans {
@@ -65,6 +75,8 @@ func (f *Figures) AddCounts(o *Figures) {
 	for i, n := range o.counts() {
 		*counts[i] += *n
 	}
+	f.Matched += o.Matched
+	f.Unseen += o.Unseen
 }
 
 // Errors returns the number of failed runs.
@@ -94,6 +106,8 @@ func (f *Figures) exclude() (runs uint64) {
 	runs = f.Runs - f.ExcludedRuns
 	f.ExcludedRuns = f.Runs
 	f.ExcludedFailed = f.Errors()
+	f.Matched = 0
+	f.Unseen = 0
 	return runs
 }
 
@@ -143,6 +157,10 @@ func (h *hour) append(b []byte) []byte {
 	return appendColumns(b, some)
 }
 
+// hasRuleCounts is the bit among the used columns which says that Matched and Unseen follow the histograms. Earlier
+// releases ignore them there, whereas they would refuse further counters.
+const hasRuleCounts = 1 << 63
+
 func appendColumns(b []byte, rows []*Figures) []byte {
 	var used uint64
 	counts := len(rows[0].counts())
@@ -157,6 +175,9 @@ func appendColumns(b []byte, rows []*Figures) []byte {
 			if len(h.buckets) > 0 {
 				used |= 1 << (counts + i)
 			}
+		}
+		if f.Matched+f.Unseen > 0 {
+			used |= hasRuleCounts
 		}
 	}
 	b = append(b, byte(counts), byte(hists))
@@ -178,6 +199,12 @@ func appendColumns(b []byte, rows []*Figures) []byte {
 			h := f.hists()[i]
 			b = h.append(b, before)
 			before = h.first(before)
+		}
+	}
+	if used&hasRuleCounts != 0 {
+		for _, f := range rows {
+			b = binary.AppendUvarint(b, f.Matched)
+			b = binary.AppendUvarint(b, f.Unseen)
 		}
 	}
 	return b
@@ -202,7 +229,7 @@ func (h *hour) parse(b []byte) error {
 	return parseColumns(b[9:], rows, false)
 }
 
-// parseColumns decodes the output of appendColumns into rows. If countsOnly is true, it skips the histograms.
+// parseColumns decodes the output of appendColumns into rows. If countsOnly is true, it may skip the histograms.
 func parseColumns(b []byte, rows []*Figures, countsOnly bool) error {
 	r := reader{b: b}
 	counts := int(r.byte())
@@ -222,7 +249,7 @@ func parseColumns(b []byte, rows []*Figures, countsOnly bool) error {
 	if r.bad {
 		return errShort
 	}
-	if countsOnly {
+	if countsOnly && used&hasRuleCounts == 0 {
 		return nil
 	}
 	b = r.b
@@ -240,6 +267,21 @@ func parseColumns(b []byte, rows []*Figures, countsOnly bool) error {
 			before = h.first(before)
 		}
 	}
+	if used&hasRuleCounts != 0 {
+		return parseRuleCounts(b, rows)
+	}
+	return nil
+}
+
+func parseRuleCounts(b []byte, rows []*Figures) error {
+	r := reader{b: b}
+	for _, f := range rows {
+		f.Matched = r.uvarint()
+		f.Unseen = r.uvarint()
+	}
+	if r.bad {
+		return errShort
+	}
 	return nil
 }
 
@@ -255,8 +297,7 @@ func (h *hour) at(i int) *Figures {
 // the only minute.
 func (f *Figures) append(b []byte) []byte { return (&hour{f}).append(b) }
 
-// parse decodes the output of append, overwriting f. If counts is true, it decodes only the counts and skips the
-// histograms.
+// parse decodes the output of append, overwriting f. If counts is true, it may skip the histograms.
 func (f *Figures) parse(b []byte, counts bool) error {
 	if len(b) < 9 || b[0] != format || binary.LittleEndian.Uint64(b[1:]) != 1 {
 		return errShort
@@ -264,6 +305,8 @@ func (f *Figures) parse(b []byte, counts bool) error {
 	for _, n := range f.counts() {
 		*n = 0
 	}
+	f.Matched = 0
+	f.Unseen = 0
 	for _, h := range f.hists() {
 		h.buckets = h.buckets[:0]
 	}

@@ -56,6 +56,8 @@ func (s *Store) purgeSlot(tx *bbolt.Tx, at slot, q Query) (runs uint64, err erro
 	for i, m := range f.minutes {
 		if m != nil && q.covers(begin.Add(time.Duration(i)*time.Minute)) {
 			f.sum.ExcludedFailed += m.Errors() - m.ExcludedFailed
+			f.sum.Matched -= min(m.Matched, f.sum.Matched)
+			f.sum.Unseen -= min(m.Unseen, f.sum.Unseen)
 			runs += m.exclude()
 		}
 	}

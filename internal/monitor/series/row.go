@@ -178,6 +178,7 @@ func (w row) decode(hour uint32, of Series) (*probe.Result, error) {
 		if err := json.Unmarshal(w.b, x); err != nil {
 			return nil, fmt.Errorf("%w: %w", errRow, err)
 		}
+		x.Probe = cmp.Or(of.Probe, x.Probe) // the series may have been retired
 		return x, nil
 	}
 	r := reader{b: w.b}

@@ -13,7 +13,7 @@ import (
 )
 
 // Figure summarizes the probe runs in one time step. Durations are in milliseconds and sizes in bytes. Both are
-// computed only from runs that completed the measured phase.
+// computed only from runs that completed the measured phase. A value is null if there are no runs to compute it from.
 type Figure struct {
 	Of           string            `json:"of,omitempty" wide:"1" doc:"The group: the probe, location or label value selected with by. Multiple values are separated by commas."`
 	By           map[string]string `json:"by,omitempty" wide:"1" doc:"The same values, keyed by name."`
@@ -21,34 +21,23 @@ type Figure struct {
 	Phase        string            `json:"phase"`
 	Runs         uint64            `json:"runs"`
 	Missed       uint64            `json:"missed" doc:"Scheduled runs that could not start in time."`
-	RunRate      float64           `json:"run_rate" wide:"1" doc:"Percentage of scheduled runs that started."`
+	RunRate      *float64          `json:"run_rate" wide:"1" doc:"Percentage of scheduled runs that started."`
 	Errors       uint64            `json:"errors"`
 	ByClass      map[string]uint64 `json:"by_class,omitempty" wide:"1" doc:"Errors by class."`
-	Availability *float64          `json:"availability" doc:"Percentage of runs that succeeded, excluding maintenance and purged runs. If runs is 0, the value is 100 and has no meaning."`
-	Raw          float64           `json:"availability_raw" wide:"1" doc:"Percentage of all runs that succeeded."`
-	Downtime     float64           `json:"downtime" wide:"1" doc:"Percentage of runs that failed, excluding maintenance and purged runs."`
-	RawDowntime  float64           `json:"downtime_raw" wide:"1" doc:"Percentage of all runs that failed."`
-	Min          float64           `json:"min"`
-	Mean         float64           `json:"mean"`
-	P50          float64           `json:"p50" doc:"The median."`
-	P75          float64           `json:"p75" wide:"1"`
-	P85          float64           `json:"p85" wide:"1"`
-	P95          float64           `json:"p95"`
-	P99          float64           `json:"p99"`
-	P999         float64           `json:"p99_9" wide:"1"`
-	Max          float64           `json:"max"`
-	Deviation    float64           `json:"deviation" wide:"1" doc:"The standard deviation."`
-}
-
-// InWords returns the figure as a table row, in which the availability is blank if there were no runs. JSON reports 100
-// in that case, for compatibility.
-func (f Figure) InWords() any { return f.forTable() }
-
-func (f Figure) forTable() Figure {
-	if f.Runs == 0 {
-		f.Availability = nil
-	}
-	return f
+	Availability *float64          `json:"availability" doc:"Percentage of runs that succeeded, excluding maintenance and purged runs. Like the other percentages, null without such runs."`
+	Raw          *float64          `json:"availability_raw" wide:"1" doc:"Percentage of all runs that succeeded."`
+	Downtime     *float64          `json:"downtime" wide:"1" doc:"Percentage of runs that failed, excluding maintenance and purged runs."`
+	RawDowntime  *float64          `json:"downtime_raw" wide:"1" doc:"Percentage of all runs that failed."`
+	Min          *float64          `json:"min" doc:"Like the following values, null if no run has completed the phase."`
+	Mean         *float64          `json:"mean"`
+	P50          *float64          `json:"p50" doc:"The median."`
+	P75          *float64          `json:"p75" wide:"1"`
+	P85          *float64          `json:"p85" wide:"1"`
+	P95          *float64          `json:"p95"`
+	P99          *float64          `json:"p99"`
+	P999         *float64          `json:"p99_9" wide:"1"`
+	Max          *float64          `json:"max"`
+	Deviation    *float64          `json:"deviation" wide:"1" doc:"The standard deviation."`
 }
 
 type figuresIn struct {
@@ -112,24 +101,27 @@ func figuresOf(of string, p *series.Point, phase string) (all []Figure) {
 }
 
 func figureOf(of string, p *series.Point, name string, h *series.Hist, unit float64) Figure {
-	round := func(x float64) float64 {
-		if unit == 1 {
-			return math.Round(x)
+	round := func(x float64) *float64 {
+		switch {
+		case h.Count() == 0:
+			return nil
+		case unit == 1:
+			return new(math.Round(x))
 		}
-		return math.Round(x*1000/unit) / 1000
+		return new(math.Round(x*1000/unit) / 1000)
 	}
-	at := func(q float64) float64 { return round(h.Quantile(q)) }
+	at := func(q float64) *float64 { return round(h.Quantile(q)) }
 	f := Figure{
 		Of:           of,
 		From:         p.From,
 		Phase:        name,
 		Runs:         p.Runs,
 		Missed:       p.Missed,
-		RunRate:      100,
+		RunRate:      runRate(p.Runs, p.Missed),
 		Errors:       p.Errors(),
 		ByClass:      map[string]uint64{},
-		Availability: new(percent(p.Figures)),
-		Raw:          100,
+		Availability: availability(&p.Figures),
+		Raw:          percentGood(p.Runs, p.Errors()),
 		Min:          at(0),
 		Mean:         round(h.Mean()),
 		P50:          at(0.5),
@@ -141,14 +133,8 @@ func figureOf(of string, p *series.Point, name string, h *series.Hist, unit floa
 		Max:          at(1),
 		Deviation:    round(h.Deviation()),
 	}
-	if raw, _, ok := p.Availability(); ok {
-		f.Raw = toPercent(raw)
-	}
-	if rate := runRate(p.Runs, p.Missed); rate != nil {
-		f.RunRate = *rate
-	}
-	f.Downtime = math.Round(100_000-percent(p.Figures)*1000) / 1000
-	f.RawDowntime = math.Round(100_000-f.Raw*1000) / 1000
+	f.Downtime = remainder(f.Availability)
+	f.RawDowntime = remainder(f.Raw)
 	for c, n := range p.Failed {
 		if n > 0 {
 			f.ByClass[probe.Class(c).String()] = n
@@ -175,14 +161,34 @@ func addCounts[K comparable](all map[K]*series.Figures, k K, f *series.Figures) 
 	all[k].AddCounts(f)
 }
 
-// percent returns the adjusted availability in percent.
-func percent(f series.Figures) float64 {
-	_, adjusted, ok := f.Availability()
-	if !ok {
-		return 100
+// availability returns the percentage of successful runs among those that are not excluded, or nil if there are none.
+func availability(f *series.Figures) *float64 {
+	if f == nil {
+		return nil
 	}
-	return toPercent(adjusted)
+	return percentGood(f.Runs-f.ExcludedRuns, f.Errors()-f.ExcludedFailed)
 }
 
-// toPercent converts a share to a percentage with three decimal places.
-func toPercent(share float64) float64 { return math.Round(share*100_000) / 1000 }
+// percentGood returns the percentage of runs that were not bad, or nil without runs.
+func percentGood(runs, bad uint64) *float64 {
+	if runs == 0 {
+		return nil
+	}
+	return new(toPercent(1 - float64(bad)/float64(runs)))
+}
+
+// remainder returns what a percentage lacks to 100, or nil if it is nil.
+func remainder(percent *float64) *float64 {
+	if percent == nil {
+		return nil
+	}
+	return new(thousandths(100 - *percent))
+}
+
+// toPercent converts a share to a percentage with three decimal places. It never rounds up to 100.
+func toPercent(share float64) float64 {
+	if share < 1 {
+		share = min(share, 0.99999)
+	}
+	return math.Round(share*100_000) / 1000
+}

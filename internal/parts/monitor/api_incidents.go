@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
@@ -24,6 +25,47 @@ type Incident struct {
 	Phase     string    `json:"phase" wide:"1"`
 	Message   string    `json:"message"`
 	Hint      string    `json:"hint,omitempty" wide:"1" doc:"Suggested action."`
+	Down      int64     `json:"down" unit:"seconds" wide:"1" doc:"Seconds between from and to in which the probe was failing."`
+
+	outages []outage
+}
+
+// outage is a time in which a probe was failing.
+type outage struct{ from, to time.Time }
+
+// noteFailure adds the time from a failed run to the next run at its location. later is the next failed run there. The
+// history may no longer have the successful runs between them, but the numbers of the runs tell how many there were.
+func (x *Incident) noteFailure(r *probe.Result, later failedRun) {
+	if later.at.IsZero() || later.at.After(x.To) {
+		return
+	}
+	runs := max(later.number, 1) // the numbers begin again after a restart
+	if later.number > r.Run {
+		runs = later.number - r.Run
+	}
+	o := outage{r.Scheduled, r.Scheduled.Add(later.at.Sub(r.Scheduled) / time.Duration(runs))}
+	if n := len(x.outages); n > 0 && !o.to.Before(x.outages[n-1].from) {
+		o.to = clock.Later(o.to, x.outages[n-1].to)
+		x.outages = x.outages[:n-1]
+	}
+	x.outages = append(x.outages, o)
+}
+
+type failedRun struct {
+	at     time.Time
+	number uint64
+}
+
+// downtime returns the time that at least one of the outages covers.
+func downtime(outages []outage) (sum time.Duration) {
+	var end time.Time
+	for _, o := range slices.SortedFunc(slices.Values(outages), func(a, b outage) int { return a.from.Compare(b.from) }) {
+		if o.to.After(end) {
+			sum += o.to.Sub(clock.Later(o.from, end))
+			end = o.to
+		}
+	}
+	return sum
 }
 
 const (
@@ -47,6 +89,7 @@ func incidents(
 	}
 	all := []Incident{}
 	open := map[string]int{}
+	later := map[series.Series]failedRun{}
 	// apart reports whether a failure is too old to belong to an incident.
 	apart := func(x *Incident, at time.Time) bool { return x.From.Sub(at) > max(incidentGap, gaps[x.Probe]) }
 	err := h.Results(series.Query{From: now.AddDate(0, 0, -incidentDays), To: now, Failed: true}, false, func(r *probe.Result) bool {
@@ -64,6 +107,9 @@ func incidents(
 			open[r.Probe] = i
 		}
 		x := &all[i]
+		of := series.Series{Probe: r.Probe, Location: r.Location}
+		x.noteFailure(r, later[of])
+		later[of] = failedRun{r.Scheduled, r.Run}
 		x.From = r.Scheduled
 		x.Location = r.Location
 		x.Message = r.Message
@@ -78,6 +124,7 @@ func incidents(
 	})
 	for i := range all {
 		slices.Sort(all[i].Locations)
+		all[i].Down = int64(downtime(all[i].outages).Round(time.Second) / time.Second)
 	}
 	return all, errors.Join(err, ctx.Err())
 }

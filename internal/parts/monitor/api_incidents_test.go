@@ -93,3 +93,37 @@ func TestManyIncidents(t *testing.T) {
 		}
 	}
 }
+
+func TestStatusPageShowsTheDowntime(t *testing.T) {
+	now := time.Date(2026, 12, 20, 12, 0, 0, 0, time.UTC)
+	for want, isDown := range map[string]func(second int) bool{
+		"down for 1 min within 6 min": func(s int) bool { return s < 25 || s >= 295 },
+		"down for 3 min within 6 min": func(s int) bool { return s%10 == 0 },
+		"for 6 min":                   func(int) bool { return true },
+	} {
+		h, err := series.Open(series.Options{Dir: t.TempDir(), Logger: slog.New(slog.DiscardHandler)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var runs []probe.Result
+		for s := 0; s < 360; s += 5 {
+			at := now.Add(time.Duration(s)*time.Second - time.Hour)
+			for _, location := range []string{"attic", "cellar"} {
+				if isDown(s) {
+					runs = append(runs, probe.Result{Probe: "a", Location: location, Run: uint64(s/5 + 1), Scheduled: at, Class: probe.FailTimeout})
+				}
+			}
+		}
+		if err := h.Append(runs); err != nil {
+			t.Fatal(err)
+		}
+		all, err := incidents(t.Context(), h, nil, now, nil)
+		notices := publicIncidents(all, map[string]string{"a": "Charge"})
+		if err != nil || len(notices) != 1 || notices[0].Length() != want {
+			t.Errorf("got %+v, %v; want one notice %q", notices, err, want)
+		}
+		if err := h.Close(); err != nil {
+			t.Error(err)
+		}
+	}
+}

@@ -17,7 +17,7 @@ type ProbeState struct {
 	State        string            `json:"state" doc:"ok, failing, stale (the last run is older than the schedule allows), new (not run yet) or paused."`
 	Since        time.Time         `json:"since,omitzero" doc:"When this state started. For stale: the time of the last run."`
 	Last         time.Time         `json:"last,omitzero" wide:"1" doc:"Scheduled time of the last run."`
-	Availability *float64          `json:"availability" doc:"Percentage of runs in the last 24 hours that succeeded, excluding maintenance. 100 if there were no runs."`
+	Availability *float64          `json:"availability" doc:"Percentage of runs in the last 24 hours that succeeded, excluding maintenance. Null without such runs."`
 	Total        float64           `json:"total_ms" doc:"Duration of the last run in milliseconds, if it succeeded."`
 	Days         *int              `json:"certificate_days,omitempty" wide:"1" doc:"Days until the server's certificate expires, as of the last run."`
 	Message      string            `json:"message,omitempty" doc:"Why the last run failed, when the probe became stale, or what a probe of the kind value found."`
@@ -27,15 +27,6 @@ type ProbeState struct {
 	Labels       map[string]string `json:"labels,omitempty" wide:"1"`
 	Maintained   bool              `json:"maintained" wide:"1" doc:"The probe is in maintenance, so no notifications are sent."`
 	RuleStatus
-}
-
-// InWords returns the state as a table row, in which the availability is blank if the probe has not run for a day. JSON
-// reports 100 in that case, for compatibility.
-func (p ProbeState) InWords() any {
-	if time.Since(p.Last) > 24*time.Hour {
-		p.Availability = nil
-	}
-	return p
 }
 
 func probes(ctx context.Context, m Monitoring, _ *api.None) (page api.Page[ProbeState], err error) {
@@ -77,10 +68,7 @@ func probes(ctx context.Context, m Monitoring, _ *api.None) (page api.Page[Probe
 				took, _ := p.Last.Took(probe.Total)
 				y.Total = api.Milliseconds(took)
 			}
-			y.Availability = new(100.0)
-			if f := past[series.Series{Probe: x.Probe, Location: p.Location}]; f != nil {
-				y.Availability = new(percent(*f))
-			}
+			y.Availability = availability(past[series.Series{Probe: x.Probe, Location: p.Location}])
 			page.Items = append(page.Items, y)
 		}
 	}

@@ -183,6 +183,7 @@ func failingSince(x *monitor.State, now time.Time) (since time.Time) {
 // publicIncidents converts incidents to public notices, newest first, and merges incidents that overlap in time. It
 // omits single failed runs. It also omits ongoing incidents, because the state of the service already shows them.
 func publicIncidents(all []Incident, titles map[string]string) (out []web.StatusNotice) {
+	var outages [][]outage // for each notice
 	for _, x := range all {
 		if x.Ongoing || x.Failures < leastFailures {
 			continue
@@ -190,8 +191,10 @@ func publicIncidents(all []Incident, titles map[string]string) (out []web.Status
 		i := slices.IndexFunc(out, func(o web.StatusNotice) bool { return !x.From.After(o.To) && !o.From.After(x.To) })
 		if i < 0 {
 			out = append(out, web.StatusNotice{Services: []string{titles[x.Probe]}, From: x.From, To: x.To})
+			outages = append(outages, slices.Clone(x.outages))
 			continue
 		}
+		outages[i] = append(outages[i], x.outages...)
 		o := &out[i]
 		o.From = clock.Earlier(o.From, x.From)
 		o.To = clock.Later(o.To, x.To)
@@ -199,6 +202,9 @@ func publicIncidents(all []Incident, titles map[string]string) (out []web.Status
 			o.Services = append(o.Services, titles[x.Probe])
 			slices.Sort(o.Services)
 		}
+	}
+	for i := range out {
+		out[i].Up = out[i].To.Sub(out[i].From) - downtime(outages[i])
 	}
 	slices.SortStableFunc(out, func(a, b web.StatusNotice) int { return b.From.Compare(a.From) })
 	return out[:min(len(out), maxNotices)]

@@ -14,7 +14,7 @@ import (
 
 // Status is the content of a status page.
 type Status struct {
-	State     string        `json:"state" doc:"ok, some (some services are failing) or down (all are failing)."`
+	State     string        `json:"state" doc:"ok, some (some services are failing), down (all are failing) or unknown (none has a current result)."`
 	Services  []ServiceInfo `json:"services"`
 	Incidents []Incident    `json:"incidents" doc:"The last 100 incidents, newest first."`
 }
@@ -24,12 +24,15 @@ type ServiceInfo struct {
 	Group        string    `json:"group" doc:"The probe's group label."`
 	Probe        string    `json:"probe"`
 	Description  string    `json:"description,omitempty" wide:"1"`
-	State        string    `json:"state" doc:"ok, failing (at one or more locations), maintained, stale (the last run anywhere is older than its schedule allows), new or paused."`
-	Availability float64   `json:"availability" doc:"Availability over 90 days, in percent. -1: no runs."`
-	Days         []float64 `json:"days" wide:"1" doc:"Availability on each of the last 90 days in percent, oldest first. -1: no runs."`
+	State        string    `json:"state" doc:"ok, failing (at one or more locations), maintained, stale (the last run anywhere is older than its schedule allows), new (no run yet, or a value rule has seen no value) or paused."`
+	Availability float64   `json:"availability" doc:"Availability over 90 days, in percent. A match counts against a value rule. -1: not measured."`
+	Days         []float64 `json:"days" wide:"1" doc:"Availability on each of the last 90 days in percent, oldest first. -1: not measured."`
 }
 
-const statusDays = 90
+const (
+	statusDays  = 90
+	notMeasured = -1 // in place of a percentage
+)
 
 func statusPage(ctx context.Context, m Monitoring, _ *api.None) (out Status, err error) {
 	now := time.Now()
@@ -37,22 +40,25 @@ func statusPage(ctx context.Context, m Monitoring, _ *api.None) (out Status, err
 	if out.Services, err = services(ctx, m, states, now); err != nil {
 		return out, err
 	}
-	failing := 0
-	for _, x := range out.Services {
-		if x.State == stateFailing {
-			failing++
-		}
-	}
-	switch {
-	case failing == 0:
-		out.State = "ok"
-	case failing == len(out.Services):
-		out.State = "down"
-	default:
-		out.State = "some"
-	}
+	out.State = overallState(out.Services)
 	out.Incidents, err = incidents(ctx, m.Results, states, now, nil)
 	return out, err
+}
+
+func overallState(services []ServiceInfo) string {
+	count := map[string]int{}
+	for _, x := range services {
+		count[x.State]++
+	}
+	switch {
+	case count[stateFailing]+count[stateOK]+count[stateMaintained] == 0:
+		return "unknown"
+	case count[stateFailing] == 0:
+		return "ok"
+	case count[stateFailing] == len(services):
+		return "down"
+	}
+	return "some"
 }
 
 // services returns each probe's state and its daily availability for the last statusDays days, ordered by group.
@@ -69,33 +75,44 @@ func services(ctx context.Context, m Monitoring, states []monitor.State, now tim
 	if err != nil || ctx.Err() != nil {
 		return all, errors.Join(err, ctx.Err())
 	}
-	matching := map[string]bool{}
+	ruleStatus := map[string]string{}
 	for _, rule := range m.Monitor.RulesUpTo(0) {
-		matching[rule.Probe] = rule.Status == monitor.RuleMatches
+		ruleStatus[rule.Probe] = rule.Status
 	}
 	for _, x := range states {
 		v := ServiceInfo{Group: x.Labels["group"], Probe: x.Probe, Description: x.Description, Days: make([]float64, statusDays)}
 		v.State = stateOf(placesOf(&x, now))
-		if matching[x.Probe] {
-			v.State = stateFailing
-		}
-		if x.Maintained {
+		switch {
+		case x.Maintained:
 			v.State = stateMaintained
+		case ruleStatus[x.Probe] == monitor.RuleMatches:
+			v.State = stateFailing
+			addCounts(past, day{x.Probe, statusDays - 1}, &series.Figures{Runs: 1, Matched: 1}) // no run may have reported it yet
+		case ruleStatus[x.Probe] == monitor.RuleUnseen && v.State == stateOK:
+			v.State = stateNew
 		}
 		var sum series.Figures
 		for i := range v.Days {
-			v.Days[i] = -1
-			if f := past[day{x.Probe, i}]; f != nil && f.Runs > 0 {
-				v.Days[i] = percent(*f)
+			v.Days[i] = notMeasured
+			if f := past[day{x.Probe, i}]; f != nil {
+				v.Days[i] = serviceAvailability(f)
 				sum.AddCounts(f)
 			}
 		}
-		v.Availability = -1
-		if _, _, ok := sum.Availability(); ok {
-			v.Availability = percent(sum)
-		}
+		v.Availability = serviceAvailability(&sum)
 		all = append(all, v)
 	}
 	slices.SortStableFunc(all, func(a, b ServiceInfo) int { return cmp.Compare(a.Group, b.Group) })
 	return all, nil
+}
+
+// serviceAvailability is like availability, but judges a rule by its values: a run with a match is bad, and one before
+// the first value does not count.
+func serviceAvailability(f *series.Figures) float64 {
+	runs := f.Runs - f.ExcludedRuns
+	percent := percentGood(runs-min(f.Unseen, runs), f.Errors()-f.ExcludedFailed+f.Matched)
+	if percent == nil {
+		return notMeasured
+	}
+	return *percent
 }

@@ -20,12 +20,6 @@ type PeriodFigure struct {
 	Figure
 }
 
-// InWords returns the figure as a table row, in which the availability is blank if there were no runs.
-func (p PeriodFigure) InWords() any {
-	p.Figure = p.forTable()
-	return p
-}
-
 type summaryIn struct {
 	Probe    string `query:"probe" doc:"Only this probe; * is a wildcard. Empty: all."`
 	Location string `query:"location" doc:"Only this location."`

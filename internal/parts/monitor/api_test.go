@@ -119,16 +119,16 @@ func TestMonitorOperations(t *testing.T) {
 	w.watch()
 	var all []string
 	for _, p := range must[api.Page[ProbeState]](w, "probes", nil).Items {
-		all = append(all, fmt.Sprintf("%s %s %s %v", p.Probe, p.Location, p.State, *p.Availability))
+		all = append(all, fmt.Sprintf("%s %s %s %v", p.Probe, p.Location, p.State, orNull(p.Availability)))
 	}
-	if got := strings.Join(all, ", "); got != "bad cellar new 100, bad attic failing 0, good cellar new 100, good attic ok 100" {
+	if got := strings.Join(all, ", "); got != "bad cellar new null, bad attic failing 0, good cellar new null, good attic ok 100" {
 		t.Errorf("probes are %s", got)
 	}
 	if d := must[api.Page[ProbeState]](w, "probes", nil).Items[2].Description; d != "the kitchen" {
 		t.Errorf("the description is %q", d)
 	}
 	f := must[api.Page[Figure]](w, "figures", map[string]any{"probe": "g*"}).Items
-	if len(f) != 1 || f[0].Runs != 10 || *f[0].Availability != 100 || f[0].P95 < 9.9 || f[0].P95 > 10.1 {
+	if len(f) != 1 || f[0].Runs != 10 || *f[0].Availability != 100 || *f[0].P95 < 9.9 || *f[0].P95 > 10.1 {
 		t.Errorf("figures are %+v", f)
 	}
 	if f = must[api.Page[Figure]](w, "figures", map[string]any{"back": "1h", "phase": "delivery"}).
@@ -136,7 +136,7 @@ func TestMonitorOperations(t *testing.T) {
 		t.Errorf("figures of all are %+v", f)
 	}
 	if f = must[api.Page[Figure]](w, "figures", map[string]any{"label": "group=house"}).
-		Items; len(f) != 1 || f[0].Runs != 10 || f[0].Downtime != 0 {
+		Items; len(f) != 1 || f[0].Runs != 10 || *f[0].Downtime != 0 {
 		t.Errorf("figures of a label are %+v", f)
 	}
 	for by, want := range map[string]string{
@@ -145,7 +145,7 @@ func TestMonitorOperations(t *testing.T) {
 	} {
 		var got []string
 		for _, x := range must[api.Page[Figure]](w, "figures", map[string]any{"by": by}).Items {
-			got = append(got, fmt.Sprintf("%s %v", x.Of, x.Downtime))
+			got = append(got, fmt.Sprintf("%s %v", x.Of, *x.Downtime))
 		}
 		if strings.Join(got, ", ") != want {
 			t.Errorf("downtime by %s is %q, want %q", by, got, want)
@@ -153,7 +153,7 @@ func TestMonitorOperations(t *testing.T) {
 	}
 	var phases []string
 	for _, x := range must[api.Page[Figure]](w, "figures", map[string]any{"probe": "good", "phase": "all"}).Items {
-		phases = append(phases, fmt.Sprint(x.Phase, " ", math.Round(x.P50)))
+		phases = append(phases, fmt.Sprint(x.Phase, " ", math.Round(*x.P50)))
 	}
 	if got := strings.Join(phases, ", "); got != "delivery 5, total 10, publish_size 63" { // a histogram is within 1 %
 		t.Errorf("all phases are %s", got)
@@ -172,7 +172,7 @@ func TestMonitorOperations(t *testing.T) {
 		t.Errorf("failed runs are %+v", r)
 	}
 	if x := must[Timeline](w, "timeline", map[string]any{"by": "probe"}); len(x.Groups) != 2 ||
-		x.Groups[0].Errors != 10 || x.Groups[0].Availability != 0 {
+		x.Groups[0].Errors != 10 || *x.Groups[0].Availability != 0 {
 		t.Errorf("the timeline is %+v", x)
 	}
 	if x := must[api.Page[PeriodFigure]](w, "summary", map[string]any{"periods": "2h"}).
@@ -191,7 +191,8 @@ func TestMonitorOperations(t *testing.T) {
 		t.Errorf("alerts are %+v", a)
 	}
 	if o := must[api.Page[ObjectiveInfo]](w, "objectives", nil).
-		Items; len(o) != 1 || o[0].Left >= 100 || o[0] != (ObjectiveInfo{"fast", "good", 99, 0, o[0].Left, 100, 3600, "delivery", 4}) {
+		Items; len(o) != 1 || *o[0].Good != 0 || *o[0].Left >= 100 || *o[0].Burn != 100 ||
+		o[0] != (ObjectiveInfo{"fast", "good", 99, o[0].Good, o[0].Left, o[0].Burn, 3600, "delivery", 4}) {
 		t.Errorf("objectives are %+v", o)
 	}
 	for _, told := range []map[string]any{
@@ -259,8 +260,12 @@ func TestMonitorOperations(t *testing.T) {
 	if p := must[Purged](w, "purge-runs", map[string]any{"probe": "bad", "back": "1h"}); p.Runs != 10 {
 		t.Errorf("%d runs are purged", p.Runs)
 	}
-	if s := must[Status](w, "status", nil); s.Services[0].Availability != 100 || len(s.Incidents) != 0 {
+	if s := must[Status](w, "status", nil); s.Services[0].Availability != notMeasured || len(s.Incidents) != 0 {
 		t.Errorf("after that the status is %+v", s)
+	}
+	must[Purged](w, "purge-runs", map[string]any{"probe": "good", "back": "1h"})
+	if o := must[api.Page[ObjectiveInfo]](w, "objectives", nil).Items[0]; o.Good != nil || o.Left != nil || o.Burn != nil {
+		t.Errorf("without runs the objective is %+v, want no figures", o)
 	}
 	w.Tried(func(o api.Operation) bool { return strings.HasPrefix(o.Path, "/monitor/") && !ofWatchlist(o) })
 }

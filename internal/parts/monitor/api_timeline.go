@@ -28,7 +28,7 @@ type TimeLine struct {
 	By           map[string]string    `json:"by,omitempty" wide:"1" doc:"The same values, keyed by name."`
 	Runs         uint64               `json:"runs" doc:"All runs in the period."`
 	Errors       uint64               `json:"errors"`
-	Availability float64              `json:"availability" doc:"Percentage of runs that succeeded, excluding maintenance and purged runs."`
+	Availability *float64             `json:"availability" doc:"Percentage of runs that succeeded, excluding maintenance and purged runs. Null without such runs."`
 	OK           []uint64             `json:"ok,omitempty" show:"json" doc:"Successful runs. This list and the following ones are absent if they are 0 in every step."`
 	Failed       []uint64             `json:"failed,omitempty" show:"json" doc:"Runs that failed."`
 	Excluded     []uint64             `json:"excluded,omitempty" show:"json" doc:"Purged runs and runs during maintenance. These are not counted in the other lists."`
@@ -118,7 +118,7 @@ func timeline(ctx context.Context, m Monitoring, in *timelineIn) (Timeline, erro
 		g.Of, g.By = by.of(key)
 		g.Runs = g.sum.Runs
 		g.Errors = g.sum.Errors()
-		g.Availability = percent(g.sum)
+		g.Availability = availability(&g.sum)
 		g.measure(in, limits)
 		x.Groups = append(x.Groups, g.TimeLine)
 	}

@@ -63,7 +63,7 @@ func TestTimeline(t *testing.T) {
 		}
 		bad := x.Groups[0]
 		good := x.Groups[1]
-		if got := fmt.Sprint(good.Of, good.By["location"], good.Runs, good.Errors, good.Availability,
+		if got := fmt.Sprint(good.Of, good.By["location"], good.Runs, good.Errors, *good.Availability,
 			good.OK, good.Failed, good.Excluded, good.Missed); got != "good, barnbarn6 2 75 [2 1 0 0] [0 0 0 1] [0 0 0 2] []" {
 			t.Errorf("the good one: %s", got)
 		}

@@ -255,8 +255,16 @@ func (w watcher) putProbe(ctx context.Context, p monitor.StoredProbe, in replace
 	}
 	before := storedProbeOf(w.Probes.Get(p.Name), nil)
 	after := storedProbeOf(p, nil)
-	err := w.Probes.Put(ctx, w.by, p.Name, p, in.Replace, uint64(in.Revision))
+	err := w.storeProbe(ctx, p, in)
 	return AddedProbe{after, api.Replacing(before.Secrets, after.Secrets)}, err
+}
+
+// storeProbe stores a valid probe. A new one starts without a history, and one that replaces another keeps it.
+func (w watcher) storeProbe(ctx context.Context, p monitor.StoredProbe, in replaceIn) error {
+	if w.Probes.Get(p.Name).Name == "" {
+		w.monitor.FreeName(p.Name)
+	}
+	return w.Probes.Put(ctx, w.by, p.Name, p, in.Replace, uint64(in.Revision))
 }
 
 // ProbeParams are the parameters of the operation add-probe.
@@ -282,7 +290,7 @@ func (a *API) StoreProbes(ctx context.Context, all []monitor.StoredProbe) error 
 			if _, err := w.monitor.CheckProbe(p); err != nil {
 				return none, validationProblem(err)
 			}
-			if err := w.Probes.Put(ctx, w.by, p.Name, p, false, 0); err != nil && w.Probes.Get(p.Name).Name == "" {
+			if err := w.storeProbe(ctx, p, replaceIn{}); err != nil && w.Probes.Get(p.Name).Name == "" {
 				return none, err
 			}
 		}

@@ -68,11 +68,11 @@ func (s lossySession) hasRecovered(info broker.SessionInfo, began time.Time) boo
 	return hasReturned && info.Queued <= min(s.Queued/2, shortQueue)
 }
 
-// loss is a session that has lost messages and belongs to no report yet.
+// loss is a session that has lost messages and belongs to no report yet. It is stored as JSON.
 type loss struct {
 	lossySession
-	why  broker.DropReason
-	seen time.Time // when its client was last connected
+	Reason string    `json:"reason"`
+	Seen   time.Time `json:"seen"` // when its client was last connected
 }
 
 func (x *lossReport) isOpen() bool { return x.Resolved.IsZero() }
@@ -116,7 +116,7 @@ func (all lossReports) mayOpen(now time.Time) bool {
 
 // withNew adds a report for the losses, of which there is at least one.
 func (all lossReports) withNew(losses []loss, now time.Time) lossReports {
-	slices.SortFunc(losses, func(a, b loss) int { return cmp.Or(b.seen.Compare(a.seen), cmp.Compare(a.ClientID, b.ClientID)) })
+	slices.SortFunc(losses, func(a, b loss) int { return cmp.Or(b.Seen.Compare(a.Seen), cmp.Compare(a.ClientID, b.ClientID)) })
 	x := lossReport{Began: now}
 	i := slices.IndexFunc(all, func(old lossReport) bool { return old.isOpen() && now.Sub(old.Began) >= lossReminder })
 	if i >= 0 && len(all) >= manyReports {
@@ -126,15 +126,15 @@ func (all lossReports) withNew(losses []loss, now time.Time) lossReports {
 	}
 	room := max(maxListed-all.listedBytes(), minListed)
 	for _, l := range losses {
-		if !slices.Contains(x.Reasons, l.why.String()) {
-			x.Reasons = append(x.Reasons, l.why.String())
+		if !slices.Contains(x.Reasons, l.Reason) {
+			x.Reasons = append(x.Reasons, l.Reason)
 		}
 		room -= l.size()
 		if room >= 0 || len(x.Sessions) == 0 {
 			x.Sessions = append(x.Sessions, l.lossySession)
 		} else {
 			x.Unlisted++
-			x.OfflineSince = clock.Later(x.OfflineSince, l.seen)
+			x.OfflineSince = clock.Later(x.OfflineSince, l.Seen)
 		}
 	}
 	x.Name = x.chooseName()
@@ -208,5 +208,5 @@ func (all lossReports) coverage() coverage {
 
 func (c coverage) includes(l loss) bool {
 	const rounding = 2 * time.Second // brokers keep the time in seconds, by their own clocks
-	return c.listed[l.ClientID] || (!c.offlineSince.IsZero() && l.seen.Sub(c.offlineSince) <= rounding)
+	return c.listed[l.ClientID] || (!c.offlineSince.IsZero() && l.Seen.Sub(c.offlineSince) <= rounding)
 }

@@ -26,6 +26,8 @@ type lossSite struct {
 	sessions  map[string]broker.SessionInfo
 	record    store.Record
 	followers []func([]store.Record)
+	waiting   store.Record // under waitingKey
+	waiters   []func([]store.Record)
 	watches   []*lossWatch
 	// alerts has an entry for each time that a probe has begun to fail, or has changed its hint.
 	alerts []string
@@ -42,6 +44,7 @@ func newLossSite(t *testing.T, nodes ...string) *lossSite {
 func (s *lossSite) start(nodes ...string) {
 	s.watches = nil
 	s.followers = nil
+	s.waiters = nil
 	for _, node := range nodes {
 		w := newLossWatch(node, slog.New(slog.DiscardHandler))
 		w.sessions = s
@@ -52,21 +55,30 @@ func (s *lossSite) start(nodes ...string) {
 	}
 }
 
-func (s *lossSite) Follow(_ string, f func([]store.Record)) error {
-	s.followers = append(s.followers, f)
-	f([]store.Record{s.record})
+func (s *lossSite) recordAt(key string) (*store.Record, *[]func([]store.Record)) {
+	if key == waitingKey {
+		return &s.waiting, &s.waiters
+	}
+	return &s.record, &s.followers
+}
+
+func (s *lossSite) Follow(key string, f func([]store.Record)) error {
+	record, followers := s.recordAt(key)
+	*followers = append(*followers, f)
+	f([]store.Record{*record})
 	return nil
 }
 
 func (s *lossSite) Change(_ context.Context, c store.Change) (uint64, error) {
-	if c.Edits[0].Expect != s.record.Version {
+	record, followers := s.recordAt(c.Edits[0].Key)
+	if c.Edits[0].Expect != record.Version {
 		return 0, store.ErrStale
 	}
-	s.record = store.Record{Key: c.Edits[0].Key, Value: c.Edits[0].Value, Version: s.record.Version + 1}
-	for _, f := range s.followers {
-		f([]store.Record{s.record})
+	*record = store.Record{Key: c.Edits[0].Key, Value: c.Edits[0].Value, Version: record.Version + 1}
+	for _, f := range *followers {
+		f([]store.Record{*record})
 	}
-	return s.record.Version, nil
+	return record.Version, nil
 }
 
 func (s *lossSite) Session(id string) (broker.SessionInfo, bool) {
@@ -165,6 +177,30 @@ func TestStopDuringThePauseForgetsNoLoss(t *testing.T) {
 	s.start("")
 	s.runProbes()
 	s.expect(2, "phone", "backend")
+}
+
+func TestCrashDuringThePauseForgetsNoLoss(t *testing.T) {
+	for _, survivors := range [][]string{{"a", "b"}, {"b"}} {
+		s := newLossSite(t, "a", "b")
+		s.leave("phone")
+		s.pass(lossTick, lossTick, "phone")
+		s.sessions["backend"] = broker.SessionInfo{Expiry: 1 << 30, Connected: true, Node: "a", Queued: 10_000}
+		s.pass(3*lossTick, lossTick, "backend")
+		s.start(survivors...)
+		s.pass(lossTick, lossTick)
+		s.expect(1, "phone")
+		s.pass(firstPause, lossTick)
+		s.expect(2, "phone", "backend")
+
+		clear(s.sessions)
+		s.pass(time.Hour, time.Minute)
+		s.start(survivors...)
+		s.pass(maxPause, time.Hour)
+		s.expect(0, "phone", "backend")
+		if s.waiting.Version != 2 {
+			t.Errorf("got %d writes of the waiting losses, want 2", s.waiting.Version)
+		}
+	}
 }
 
 func TestReportEndsWithRecovery(t *testing.T) {

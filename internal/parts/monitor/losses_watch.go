@@ -41,6 +41,7 @@ type sessionSource interface {
 type lossWatch struct {
 	node    string // empty outside a cluster
 	record  reportRecord
+	waiting waitingRecord
 	changed chan struct{}
 
 	mu      sync.Mutex // guards the fields below
@@ -59,12 +60,16 @@ type lossWatch struct {
 func newLossWatch(node string, log *slog.Logger) *lossWatch {
 	return &lossWatch{
 		node: node, record: reportRecord{key: reportsKey, log: log}, changed: make(chan struct{}, 1),
-		noted: map[string]broker.DropReason{}, pending: map[string]loss{}, lastLoss: map[string]time.Time{},
+		waiting: waitingRecord{record: reportRecord{key: waitingKey, log: log}},
+		noted:   map[string]broker.DropReason{}, pending: map[string]loss{}, lastLoss: map[string]time.Time{},
 	}
 }
 
 // follow loads the reports from the catalog, and keeps them up to date.
 func (w *lossWatch) follow(catalog store.Catalog) error {
+	if err := w.waiting.follow(catalog); err != nil {
+		return err
+	}
 	w.record.catalog = catalog
 	return catalog.Follow(reportsKey, func(records []store.Record) {
 		for _, r := range records {
@@ -143,13 +148,20 @@ func (w *lossWatch) run(ctx context.Context, sessions sessionSource, refresh fun
 
 // openReport opens a report for the sessions that have begun to lose messages, as soon as the pause allows.
 func (w *lossWatch) openReport(ctx context.Context, now time.Time) {
+	stored, version := w.waiting.current()
+	for _, x := range stored {
+		if _, known := w.pending[x.ClientID]; !known {
+			w.pending[x.ClientID] = x
+		}
+	}
 	w.collectPending(now)
 	if all, _, _ := w.current(); all.mayOpen(now) {
 		w.reportPending(ctx, now)
 	}
+	w.waiting.save(ctx, w.pending, stored, version, now)
 }
 
-// openLastReport ignores the pause, because the broker is stopping and would forget the losses.
+// openLastReport ignores the pause, because the broker is stopping and may not have stored all losses.
 func (w *lossWatch) openLastReport(ctx context.Context, now time.Time) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastSaveTime)
 	defer cancel()
@@ -164,6 +176,7 @@ func (w *lossWatch) collectPending(now time.Time) {
 	w.noted = map[string]broker.DropReason{}
 	w.mu.Unlock()
 	_, covered, _ := w.current()
+	maps.DeleteFunc(w.pending, func(_ string, l loss) bool { return covered.includes(l) }) // another node has reported it
 	for id, why := range noted {
 		if covered.listed[id] {
 			w.lastLoss[id] = now
@@ -196,9 +209,9 @@ func (w *lossWatch) describe(clientID string, why broker.DropReason, now time.Ti
 		ok = s.Options.QoS() > 0
 		return !ok
 	})
-	l = loss{lossySession{clientID, info.Queued}, why, info.Since}
+	l = loss{lossySession{clientID, info.Queued}, why.String(), info.Since}
 	if info.Connected {
-		l.seen = now
+		l.Seen = now
 	}
 	return l, ok
 }
