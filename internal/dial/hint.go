@@ -103,8 +103,8 @@ func hintNetwork(err error) string {
 	case family && e != nil && e.Phase == DNS:
 		return "the host has no address of the requested family (IPv4 or IPv6)"
 	case errors.Is(err, resolve.ErrNoAnswer):
-		return "is the name correct, and the host switched on? mDNS does not cross routers or leave a container's network: " +
-			"use the IP address there"
+		return "is the name correct, and the host switched on? A firewall may drop the answer unless Avahi runs, " +
+			"and mDNS does not cross routers or leave a container's network: use the IP address there"
 	case isDNS && dns.IsNotFound:
 		return "is the name spelled correctly? `nslookup " + printable(dns.Name, 100) + "` tests it outside of this program"
 	case isDNS, e != nil && e.Phase == DNS && e.Timeout():

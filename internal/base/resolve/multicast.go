@@ -19,7 +19,7 @@ const (
 	keepResult   = 2 * time.Second
 )
 
-var multicast = sharedQueries{query: queryMulticast}
+var multicast = sharedQueries{query: func(name string) (netip.Addr, error) { return firstAnswer(name, queryMulticast, avahiSocket.query) }}
 
 // sharedQueries lets all callers who need a name share one query and its result. A storm of logins would otherwise
 // flood the network, since every machine receives each query.
@@ -45,16 +45,42 @@ func (s *sharedQueries) start(host string) *lookup {
 	return l
 }
 
+// queryFunc asks for the IPv4 address of a name, until ctx ends.
+type queryFunc func(ctx context.Context, name string) (netip.Addr, error)
+
+// firstAnswer runs two queries at once, and stops the other when one finds the name. If both fail, it returns the error
+// of own.
+func firstAnswer(name string, own, other queryFunc) (netip.Addr, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), queryTimeout)
+	defer cancel()
+	var otherIP netip.Addr
+	var otherErr error
+	var asking sync.WaitGroup
+	asking.Go(func() {
+		otherIP, otherErr = other(ctx, name)
+		if otherErr == nil {
+			cancel()
+		}
+	})
+	ip, err := own(ctx, name)
+	if err == nil {
+		cancel()
+	}
+	asking.Wait()
+	if err != nil && otherErr == nil {
+		return otherIP, nil
+	}
+	return ip, err
+}
+
 // queryMulticast sends a one-shot query (RFC 6762, section 5.1) and returns the first answer. It leaves port 5353 to
 // the machine's own responder. Like Debian's C library, it asks only for IPv4.
-func queryMulticast(name string) (netip.Addr, error) {
+func queryMulticast(ctx context.Context, name string) (netip.Addr, error) {
 	conn, err := openMulticast()
 	if err != nil {
 		return netip.Addr{}, fmt.Errorf("multicast DNS (mDNS) is unavailable: %w", err)
 	}
 	defer conn.Close() //nolint:errcheck // the result is known by then
-	ctx, cancel := context.WithTimeout(context.Background(), queryTimeout)
-	defer cancel()
 	_, ip, err := conn.QueryAddr(ctx, name)
 	if err != nil {
 		return netip.Addr{}, ErrNoAnswer

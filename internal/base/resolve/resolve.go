@@ -1,6 +1,6 @@
 // Package resolve finds the addresses of the hosts that Myelin connects to. Without cgo, Go's resolver cannot ask Avahi
 // for a name such as hub.local. If the system finds nothing for such a name, this package sends a multicast DNS (mDNS)
-// query; see multicast.go. All other names go only to the system's resolver.
+// query and asks Avahi itself; see multicast.go. All other names go only to the system's resolver.
 //
 // Connect with Dialer or Transport. Code that chooses among the addresses itself uses LookupNetIP or LookupHost.
 package resolve
