@@ -114,6 +114,7 @@ func judgeBreaks(breaks []recent.Ending, holder Holder) *Finding {
 	f := judgeTakeovers(breaks, holder)
 	if f == nil && countFaults(breaks) > FewBreaks {
 		f = findingOf(IsUnstable, breaks)
+		f.App = isClosedApp(breaks)
 		f.Pattern = cmp.Or(patternOf(breaks), patternOfApp(breaks), dominantCause(breaks))
 	}
 	if f != nil {

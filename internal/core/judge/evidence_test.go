@@ -75,14 +75,16 @@ func TestClosedAppIsNotUnstable(t *testing.T) {
 		expiry, messages         uint32
 		newIDs, returns, sameAge bool
 		want                     int
+		attention                Attention
 	}{
-		"an app":               {},
-		"with new identifiers": {newIDs: true},
-		"with a will":          {will: "gone", want: 1},
-		"with a session":       {expiry: 60, want: 1},
-		"it publishes":         {messages: 1, want: 1},
-		"it restarts itself":   {returns: true, want: 1},
-		"its ends are alike":   {sameAge: true, want: 1},
+		"an app":                            {},
+		"with new identifiers":              {newIDs: true},
+		"with a will":                       {will: "gone", want: 1, attention: Unstable},
+		"with a session":                    {expiry: 60, want: 1, attention: Unstable},
+		"it publishes":                      {messages: 1, want: 1},
+		"it restarts itself":                {returns: true, want: 1},
+		"its ends are alike":                {sameAge: true, want: 1, attention: Unstable},
+		"it publishes with new identifiers": {messages: 1, newIDs: true, want: 1},
 	} {
 		r := newRecord()
 		for _, age := range []int{40, 300, 90, 170} {
@@ -102,8 +104,14 @@ func TestClosedAppIsNotUnstable(t *testing.T) {
 				Subscribes: true, Expiry: x.expiry, Messages: x.messages,
 			})
 		}
-		if got := r.findings(); len(got) != x.want {
+		got := r.findings()
+		if len(got) != x.want {
 			t.Errorf("%s: got %+v, want %d findings", name, got, x.want)
+		}
+		for _, f := range got {
+			if attention := f.Attention(f.Last); attention != x.attention {
+				t.Errorf("%s: got the attention %q, want %q", name, attention, x.attention)
+			}
 		}
 	}
 }

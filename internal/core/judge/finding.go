@@ -40,6 +40,7 @@ type Finding struct {
 	Connected               bool
 	Series                  bool     `json:",omitempty"` // each connection had another identifier, and ClientID is the last
 	Departed                bool     `json:",omitempty"` // the client has left no session
+	App                     bool     `json:",omitempty"` // its connections break as those of an app do, see isClosedApp
 	Others                  []string `json:",omitempty"` // further identifiers of the client, see Add
 	Device                  string   `json:",omitempty"` // its id in the list of devices, if it is listed
 
@@ -113,6 +114,18 @@ func (f *Finding) Concerns(clientID string) bool {
 	return f.ClientID == clientID || slices.Contains(f.Others, clientID)
 }
 
+// IsOfIdentifier reports whether the finding is about the connections or the session of one client identifier, and not
+// about a device, which may change its identifier.
+func (f *Finding) IsOfIdentifier() bool {
+	switch f.Trouble {
+	case IsUnstable:
+		return !f.Series
+	case LosesMessages, IsRejected, CannotSubscribe, IsStalled, IsFilling:
+		return true
+	}
+	return false
+}
+
 // IsAboutMessages reports whether the finding concerns messages rather than connections. If so, the fields Drop and
 // Topic describe it; otherwise Cause does.
 func (f *Finding) IsAboutMessages() bool {
@@ -173,6 +186,8 @@ func (f *Finding) Attention(now time.Time) Attention {
 		return Denied
 	case f.IsAboutMessages():
 		return Lost
+	case f.App:
+		return Fine
 	case f.Trouble == IsUnstable:
 		// The breaks have stopped after a pause that is long, also compared with those between them.
 		if pause := now.Sub(f.Last); pause > RefusalLasts && pause*time.Duration(f.Count) > 4*f.Last.Sub(f.Since) {

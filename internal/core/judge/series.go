@@ -33,6 +33,7 @@ func (s seriesByOrigin) findings() (all []Finding) {
 		if areSuccessive(breaks) && countFaults(breaks) > FewBreaks {
 			f := findingOf(IsUnstable, breaks)
 			f.Pattern = patternOf(breaks)
+			f.App = isClosedApp(breaks)
 			f.Series = true
 			for _, x := range breaks[1:] {
 				f.Others = append(f.Others, x.ClientID)

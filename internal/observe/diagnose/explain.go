@@ -42,6 +42,7 @@ const (
 func Explain(b *broker.Broker, q Question, f *Facts, now time.Time) Delivery {
 	x := &inquiry{Question: q, Facts: f, b: b, now: now, subscriber: pastOf(q.Client, f)}
 	x.session, x.hasSession = b.Session(q.Client)
+	x.dropNamesakes()
 	f.RefusedOther = cmp.Or(f.RefusedOther, x.earlierRefusedOther())
 	switch {
 	case !q.At.IsZero():

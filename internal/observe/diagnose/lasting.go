@@ -70,6 +70,20 @@ func isOf(e *journal.Found, name string) bool {
 	return name != "" && (same(e.Client, name) || e.User == name)
 }
 
+// dropNamesakes keeps a client from getting the failures of other clients that log in with its identifier as their user
+// name. A refused connection stays, because it may be that of the same device with a new identifier. So does a message
+// to the topic of the question, whoever has sent it.
+func (x *inquiry) dropNamesakes() {
+	if !x.hasSession && len(x.subscriber.connections) == 0 { // the question may name a user
+		return
+	}
+	x.Journal = slices.DeleteFunc(slices.Clone(x.Journal), func(e journal.Found) bool {
+		isNamesake := e.User == x.Client && !same(e.Client, x.Client) && !same(e.Client, x.Publisher)
+		isAsked := e.Action == journal.Publish && x.Publisher == "" && x.about(e.Topic)
+		return isNamesake && e.Action != journal.Connect && !isAsked
+	})
+}
+
 // bearsOn reports whether an entry of the journal may explain what the question asks.
 func (q *Question) bearsOn(e *journal.Found) bool {
 	anyTopic := q.Topic == "" || e.Topic == "" || e.OtherTopics

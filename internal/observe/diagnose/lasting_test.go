@@ -36,6 +36,20 @@ func TestOtherSuccessIsNoRetry(t *testing.T) {
 	}
 }
 
+func TestFailuresOfAClientThatSharesTheUserAreLeftOut(t *testing.T) {
+	for isClient, want := range map[bool]int{true: 1, false: 2} {
+		x := inquiry{Question: Question{Client: "porch"}, hasSession: isClient, Facts: &Facts{Journal: []journal.Found{
+			{Entry: journal.Entry{Action: journal.Receive, Client: "porch", Topic: "a"}, User: "porch"},
+			{Entry: journal.Entry{Action: journal.Publish, Client: "shed", Topic: "b"}, User: "porch"},
+		}}}
+		x.subscriber = pastOf("porch", x.Facts)
+		x.dropNamesakes()
+		if len(x.Journal) != want || x.Journal[0].Client != "porch" {
+			t.Errorf("porch is a client: %t: got %+v, want the first %d entries", isClient, x.Journal, want)
+		}
+	}
+}
+
 func TestBeingOfflineAtATimeIsNoLoss(t *testing.T) {
 	at := time.Now()
 	left := at.Add(-2 * time.Minute)

@@ -60,15 +60,13 @@ func (a *API) ownFindings(ctx context.Context, s *api.Server, client string, per
 		return found
 	}
 	device := "none"
-	isOnline := false // with that identifier, so the connections of other identifiers only share its user
-	if e := cmp.Or(r.find("client:"+client, true), r.find(client, true)); e != nil {
+	byID := r.find("client:"+client, true) // other identifiers may only share its user
+	if e := cmp.Or(byID, r.find(client, true)); e != nil {
 		device = e.id()
-		isOnline = e.Connected && e.ID == client
 	}
 	found.All = nil
 	for _, f := range r.findings {
-		isOfConnection := f.Trouble == judge.IsUnstable || f.Trouble == judge.CannotSubscribe || f.IsAboutMessages()
-		needsIdentifier := isOnline && isOfConnection && !f.Series
+		needsIdentifier := byID != nil && f.IsOfIdentifier()
 		if (f.Device == device && !needsIdentifier) || f.Concerns(api.Shorten(client)) {
 			found.All = append(found.All, f)
 		}
