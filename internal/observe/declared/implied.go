@@ -1,6 +1,8 @@
 package declared
 
 import (
+	"cmp"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -22,6 +24,14 @@ var zwaveHazards = map[string]struct{ class, events string }{
 	"toxic":       {"gas", "3: 'ON', 4: 'ON'"},
 }
 
+// zwaveAlarms is like alarmObjects, for the detectors of Z-Wave's older Alarm Sensor command class.
+var zwaveAlarms = map[string]string{
+	"event_smoke problem": "smoke", "event_co problem": "carbon_monoxide", "event_water_leak problem": "moisture",
+}
+
+// endpointSuffix matches the number that Z-Wave JS UI appends to the name of a value on a further endpoint.
+var endpointSuffix = regexp.MustCompile(`_\d+$`)
+
 // addImpliedDetectors adds the detectors that d lacks.
 func (d *Declaration) addImpliedDetectors() {
 	ids := map[string]bool{}
@@ -40,11 +50,16 @@ func (d *Declaration) impliedDetector(e *Entity) *Entity {
 	x := *e
 	x.Class = strings.ToLower(e.Class)
 	switch e.Component {
-	case "binary_sensor": // earlier releases have stored the class as it was sent
-		if x.Class == e.Class || binaryKinds[x.Class] == "" {
+	case "binary_sensor":
+		switch named := d.classByName(x.Class); {
+		case named != "":
+			x.Class = named
+			x.Name = titleOf(named)
+		case x.Class != e.Class && binaryKinds[x.Class] != "": // earlier releases have stored the class as it was sent
+			x.Name += " alarm"
+		default:
 			return nil
 		}
-		x.Name += " alarm"
 	case "sensor":
 		found := zwaveStatus.FindStringSubmatch(e.Topic + " " + d.Topic)
 		if found == nil {
@@ -64,4 +79,14 @@ func (d *Declaration) impliedDetector(e *Entity) *Entity {
 	x.Implied = true
 	x.Availability = slices.Clone(e.Availability)
 	return &x
+}
+
+// classByName returns the class of the hazard that the name of a binary sensor with a declared class implies, or "".
+func (d *Declaration) classByName(class string) string {
+	if !strings.HasPrefix(d.Topic, Prefix+"binary_sensor/") { // the topic of a whole device names no value
+		return ""
+	}
+	object := endpointSuffix.ReplaceAllString(path.Base(path.Dir(d.Topic)), "")
+	key := objectKey(object, class)
+	return cmp.Or(alarmObjects[key], zwaveAlarms[key])
 }

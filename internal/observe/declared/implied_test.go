@@ -29,6 +29,27 @@ func TestAZWaveStatusWithThreeStatesIsADetector(t *testing.T) {
 	}
 }
 
+func TestZWaveDetectorsAreKnownByTheirNames(t *testing.T) {
+	for _, x := range []struct{ object, class, want string }{
+		{"event_water_leak", "problem", "Moisture=on alarm, State=on"},
+		{"event_smoke_2", "problem", "Smoke=on alarm, State=on"},
+		{"event_co", "problem", "Carbon monoxide=on alarm, State=on"},
+		{"co_alarm_1", "", "Carbon monoxide=on alarm, State=on"},
+		{"co_1", "safety", "Carbon monoxide=on alarm, State=on"},
+		{"smoke_alarm_1", "smoke", "State=on alarm"},
+		{"co_alarm", "", "State=on alarm"},
+		{"co_alarm_1", "sound", "State=on"},
+		{"event_co2", "problem", "State=on"},
+		{"event_general_purpose", "problem", "State=on"},
+	} {
+		h := newHome(1 << 20)
+		err := h.declare("hub", "binary_sensor/hall/"+x.object, `{"name": "State", "stat_t": "hub/state", "dev_cla": "`+x.class+`"}`)
+		if got := h.restarted(t).read("ON"); got != x.want || err != nil {
+			t.Errorf("%s of the class %q: got %q and %v, want %q", x.object, x.class, got, err, x.want)
+		}
+	}
+}
+
 // restarted returns a home with the stored declarations of h.
 func (h home) restarted(t *testing.T) home {
 	var all []*Declaration

@@ -197,6 +197,10 @@ var alarmObjects = map[string]string{
 	"gas_alarm": "gas", "combustible_gas_status": "gas", "toxic_gas_status": "gas",
 }
 
+func objectKey(object, class string) string {
+	return strings.TrimSpace(strings.ToLower(object) + " " + class)
+}
+
 // add adds the values of one component. device has the options of a whole device, or is nil.
 func (d *Declaration) add(component, object string, o, device options) {
 	for _, names := range sharedOptions {
@@ -214,7 +218,7 @@ func (d *Declaration) add(component, object string, o, device options) {
 	}
 	e.Name = cmp.Or(o.name(), titleOf(e.Class), titleOf(object), "Value")
 	if component == "binary_sensor" {
-		e.Class = cmp.Or(alarmObjects[strings.TrimSpace(strings.ToLower(object)+" "+e.Class)], e.Class)
+		e.Class = cmp.Or(alarmObjects[objectKey(object, e.Class)], e.Class)
 	}
 	e.Expiry = o.seconds("expire_after", "exp_aft")
 	e.OffDelay = o.seconds("off_delay", "off_dly")

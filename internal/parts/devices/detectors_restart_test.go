@@ -99,3 +99,29 @@ func TestRestartsOfZigbeeWithASharedUserLeaveNoClients(t *testing.T) {
 		}
 	})
 }
+
+func TestARestartOfItsGatewayEndsNoSilenceOfANode(t *testing.T) {
+	inDetectorHome(t, func(h *detectorHome) {
+		h.startZWave("zwave", true, "attic")
+		h.send("zwave", "homeassistant/binary_sensor/hall/config", `{"device_class": "smoke", "state_topic": "zwave/hall",
+			"availability_topic": "zwave/hall/status", "availability_template": "{{ 'online' if value_json.value else 'offline' }}",
+			"device": {"identifiers": ["hall"], "name": "hall"}}`)
+		h.send("zwave", "zwave/hall/status", `{"value":true,"status":"Alive"}`)
+		h.send("zwave", "zwave/hall", "OFF")
+		h.pass(2)
+		h.mustStore(watchIn{Device: "hall", Silent: "10m"})
+		h.send("zwave", "zwave/hall/status", `{"value":false,"status":"Dead"}`)
+		h.pass(15)
+		h.expect("dead", hallFiring)
+		h.crash("zwave")
+		h.pass(1)
+		h.clients["zwave"] = h.logIn("zwave", "zwave/status")
+		h.send("zwave", "zwave/status", "online")
+		h.send("zwave", "zwave/hall/status", `{"value":true,"status":"Unknown"}`)
+		h.pass(7)
+		h.expect("the gateway calls it available")
+		h.send("zwave", "zwave/hall", "OFF")
+		h.pass(7)
+		h.expect("it has reported", "resolved device declared:hub/hall")
+	})
+}
