@@ -77,8 +77,8 @@ function ofBell({ problems: [it] }, bells, page) {
 
 const devicesPerRule = 4
 
-/** @param {Match} it */
-const deviceOf = (it) => it.device_id ?? it.device
+/** The devices behind one gateway may share its ID, and other devices may share a name. @param {Match} it */
+const deviceOf = (it) => JSON.stringify([it.device, it.device_id])
 
 /** The devices that match some rules, the newest first. @param {Problem[]} rules @param {Page} page @returns {Words} */
 function matched(rules, page) {
@@ -96,7 +96,12 @@ function matched(rules, page) {
   return {
     ...first,
     further,
-    text: more > 0 && h('p', `And ${count(more)} more.`),
+    text: [
+      more > 0 && h('p', `And ${count(more)} more.`),
+      rules
+        .filter((it) => it.state === 'failing')
+        .map((it) => h('p', 'The rule “', probeLink(page, it.probe), '” cannot check all devices.')),
+    ],
     actions: matching > 1 && h('a', { href: page.link('probe', { probe }) }, 'Show all'),
   }
 }

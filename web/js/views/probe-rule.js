@@ -53,6 +53,7 @@ export function rule(it, problem, stored, page) {
   const more = (problem.matching ?? 0) - problem.matches.length
   return [
     top,
+    it.problem && h('p.reason.name', asSentence(name(it.problem, 400))),
     h(
       'section.matches',
       h('h2', 'Alerts'),

@@ -1,7 +1,7 @@
 import { get, later } from '../api.js'
 import { concernQueries } from '../concerns.js'
 import { h } from '../dom.js'
-import { name, plural } from '../format.js'
+import { asSentence, name, plural } from '../format.js'
 import { probeLink, watchLink } from '../parts/links.js'
 import { someMatches } from '../parts/match.js'
 import { join, listed, probeList, probeQueries } from '../parts/probe-list.js'
@@ -63,8 +63,9 @@ function onDevices(watches, rules, problemOf, stored, page) {
   /** @param {Probe} it */
   function ruleRow(it) {
     const problem = problemOf.get(it.name)
+    const failure = it.places[0].problem
     const why = problem?.matches
-      ? someMatches(problem.matches, problem.matching ?? 0, page)
+      ? [someMatches(problem.matches, problem.matching ?? 0, page), failure && asSentence(name(failure, 300))]
       : name(problem?.cause ?? '', 300)
     return h(
       'li',

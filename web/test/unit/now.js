@@ -96,6 +96,23 @@ export default {
     equal(headline(devices)[0], 'pump needs attention.')
     equal(countOf(concerns({ devices }, page.now).pressing), 1)
   },
+  'devices behind one gateway have a line each, and a rule says that it cannot check all'() {
+    const matches = ['freezer-20', 'freezer-21'].map((device) => ({
+      device,
+      device_id: 'user:gateway',
+      text: 'temp is -4',
+      since: ago(3),
+    }))
+    const problems = {
+      items: [{ probe: 'warm', state: 'failing', severity: 'critical', matching: 2, matches }],
+    }
+    const [row] = texts('.problem', { devices: { counts: counts(3, 3) }, problems })
+    const wanted = ['freezer-20: temp is -4', 'freezer-21: temp is -4', '“warm” cannot check all devices.']
+    equal(
+      wanted.filter((it) => row.includes(it)),
+      wanted,
+    )
+  },
   'each kind of hazard has one surface and no row, also with a silenced rule'() {
     const first = device('hall', 'online', {
       problem: { text: 'smoke is true' },
