@@ -61,9 +61,9 @@ func importFile(c *cobra.Command, parts []part.Part, file string, o mosquitto.Op
 	case err != nil:
 		return err
 	}
-	if sections := optionalSections(parts); r.YAML != nil && sections != "" {
-		r.YAML = append(withOptionalPresence(r.YAML), sections...)
-		if _, err := io.WriteString(c.ErrOrStderr(), optionalNote); err != nil {
+	if r.YAML != nil {
+		note := addSections(&r, parts)
+		if _, err := io.WriteString(c.ErrOrStderr(), note); err != nil {
 			return err
 		}
 	}
@@ -88,35 +88,53 @@ func importFile(c *cobra.Command, parts []part.Part, file string, o mosquitto.Op
 }
 
 const (
-	optionalNote = "myelin: history and monitor are off; to turn them on, uncomment their sections at the end of the new file\n" +
-		"    history: charts, and the values and alarms that devices do not retain, such as smoke\n" +
-		"    monitor: alerts on devices, their values and the broker\n"
-	optionalHeading = "\n# Uncomment `history` to see the values and alarms that devices do not retain, and `monitor` to get alerts.\n" +
-		"# The history does not work with `durability: memory`.\n" +
-		"# If each listener needs a login, rules on values need one more step: see docs/start/from-mosquitto.md.\n"
-	optionalPresence = "#   clients: true # for the connections in the history: publish each client's status on $SYS/clients/ID\n"
+	historyNote    = "myelin: the history is off; for charts and past messages, uncomment its section at the end of the new file\n"
+	historyHeading = "\n# Uncomment `history` for charts and past messages. It does not work with `durability: memory`.\n"
+	presence       = "#   clients: true # for the connections in the history: publish each client's status on $SYS/clients/ID\n"
+
+	monitorHeading = "\n# If each listener needs a login, rules on values need one more step: see docs/start/from-mosquitto.md.\n"
+	deniedNote     = "myelin: the monitor is off, so no alerts are sent; the end of the new file says how to turn it on\n"
+	deniedHeading  = "\n# The monitor connects anonymously. To get alerts, let anonymous clients use myelin-probe/# and\n" +
+		"# read the topics of your devices in the ACL, or set `identity: {enabled: true}`. Then uncomment `monitor`.\n"
 )
 
 var sysSection = regexp.MustCompile(`(?m)^sys:\n(  .*\n)+`)
 
-// withOptionalPresence appends optionalHeading, and the commented setting without which the history has no connections.
-// A section cannot appear twice, so an existing one moves to the end.
-func withOptionalPresence(text []byte) []byte {
-	section := cmp.Or(string(sysSection.Find(text)), "# sys:\n")
-	return append(sysSection.ReplaceAll(text, nil), optionalHeading+"\n"+section+optionalPresence...)
+// addSections appends the sections monitor and history that `myelin init` writes, and returns a note on those that it
+// has commented out. The history needs disk space that Mosquitto did not, and a monitor that the ACL denies would
+// report a healthy broker as failing.
+func addSections(r *mosquitto.Result, parts []part.Part) (note string) {
+	switch monitor := firstSection(parts, "monitor"); {
+	case monitor == "":
+	case r.RestrictsMonitor:
+		r.YAML = append(r.YAML, deniedHeading+commentOut(monitor)...)
+		note = deniedNote
+	default:
+		r.YAML = append(r.YAML, monitorHeading+monitor...)
+	}
+	history := firstSection(parts, "history")
+	if history == "" {
+		return note
+	}
+	sys := cmp.Or(string(sysSection.Find(r.YAML)), "# sys:\n") // a section cannot appear twice, so it moves to the end
+	r.YAML = append(sysSection.ReplaceAll(r.YAML, nil), historyHeading+"\n"+sys+presence+"\n"+commentOut(history)...)
+	return note + historyNote
 }
 
-// optionalSections returns the sections history and monitor that `myelin init` writes, commented out.
-func optionalSections(parts []part.Part) string {
-	var text strings.Builder
+// firstSection returns a section as `myelin init` writes it, or "" if the program lacks its part.
+func firstSection(parts []part.Part, name string) string {
 	for _, p := range part.Settings(parts) {
-		if p.Section != "history" && p.Section != "monitor" {
-			continue
+		if p.Section == name {
+			return p.First
 		}
-		text.WriteString("\n")
-		for line := range strings.Lines(p.First) {
-			text.WriteString("# " + line)
-		}
+	}
+	return ""
+}
+
+func commentOut(section string) string {
+	var text strings.Builder
+	for line := range strings.Lines(section) {
+		text.WriteString("# " + line)
 	}
 	return text.String()
 }

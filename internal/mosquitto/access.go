@@ -94,6 +94,7 @@ func (c *conversion) finishMethods() {
 		c.set("allow_unauthenticated", "true", c.open[i].applied["allow_anonymous"])
 	}
 	for _, l := range c.open {
+		c.admitsAnonymous = c.admitsAnonymous || len(l.methods) == 0 || slices.Contains(l.methods, "anonymous")
 		switch {
 		case same:
 			l.methods = nil

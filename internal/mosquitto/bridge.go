@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/base/probeid"
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
@@ -24,6 +25,8 @@ type connection struct {
 	settings []keyed
 	rules    map[string][]setting // by direction
 	waits    bool                 // a rule sends QoS 1 or 2
+
+	matchesProbes bool // it would send the test messages of the monitor to the remote broker
 }
 
 type keyed struct {
@@ -141,6 +144,7 @@ func (c *conversion) bridgeRule(b *connection, l line) {
 		}
 	}
 	b.rules[direction] = append(b.rules[direction], setting{fmt.Sprintf("{local: %q, remote: %q, qos: %d}", local, remote, qos), l})
+	b.matchesProbes = b.matchesProbes || (direction != "in" && topic.Match(local, probeid.Mark+"/any"))
 	b.waits = b.waits || (qos > 0 && direction != "in")
 }
 

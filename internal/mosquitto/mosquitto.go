@@ -69,6 +69,9 @@ type Result struct {
 	Files []File
 	Lines int    // number of lines with an option, in all files
 	Notes []Note // in the order of the lines
+
+	// RestrictsMonitor says that the monitor would connect anonymously, and that an ACL might then deny its topics.
+	RestrictsMonitor bool
 }
 
 // ErrClosed is returned by Import if no listener can be translated. The notes of the result say why.
@@ -141,6 +144,7 @@ func translate(file string, lines []line, o Options) (Result, error) {
 		return r, ErrClosed
 	}
 	r.YAML = c.write(file)
+	r.RestrictsMonitor = c.admitsAnonymous && c.settings["authorization.policy"].value != "" && c.settings["identity.enabled"].value == ""
 	return r, nil
 }
 
@@ -169,6 +173,8 @@ type conversion struct {
 	noted    map[int]bool // by the order of the line
 	faults   []string
 	missing  map[string]bool // files that were noted as missing
+
+	admitsAnonymous bool // a listener needs no login
 }
 
 // options maps an option's name to the last line that sets it.

@@ -12,6 +12,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/base/probeid"
 )
 
 // write returns the generated Myelin configuration. file is the name of the Mosquitto configuration, for the header
@@ -69,6 +70,9 @@ func (c *conversion) writeBridges(b *bytes.Buffer) {
 		entry(b, "  - name: ", strconv.Quote(x.name), x.at)
 		for _, s := range x.settings {
 			entry(b, "    "+s.key+": ", s.value, s.from)
+		}
+		if x.matchesProbes {
+			fmt.Fprintf(b, "    except: [\"%s/#\"] # the test messages of the monitor\n", probeid.Mark)
 		}
 		for _, direction := range slices.Sorted(maps.Keys(x.rules)) {
 			fmt.Fprintf(b, "    %s:\n", direction)

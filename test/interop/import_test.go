@@ -71,7 +71,7 @@ func (x importCase) compare(t *testing.T, bin string) {
 	if exists(filepath.Join(h.dir, "myelin.yaml")) {
 		inSandbox(t, func() (err error) {
 			ours, err = h.census(x, exec.Command(bin, "serve", "--config", "myelin.yaml",
-				"--authentication-slow-down", "0", "--http-listen", "off", "--durability", "memory"))
+				"--authentication-slow-down", "0", "--http-listen", "off", "--durability", "memory", "--monitor-self=false"))
 			return err
 		})
 	} else if err == nil {

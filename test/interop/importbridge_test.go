@@ -86,7 +86,7 @@ func serveImported(t *testing.T, dir, conf, addr string) {
 		t.Fatalf("import: %v: %s", err, out)
 	}
 	b := new(broker)
-	must(t, b.serve([]string{addr}, "--config", dir+"/myelin.yaml", "--data", dir+"/data", "--http-listen", "off"))
+	must(t, b.serve([]string{addr}, "--config", dir+"/myelin.yaml", "--data", dir+"/data", "--http-listen", "off", "--monitor-self=false"))
 	t.Cleanup(func() {
 		b.kill()
 		if t.Failed() {
