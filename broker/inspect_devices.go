@@ -155,6 +155,10 @@ func (p forProgram) WatchHistoryLosses(f func(m *packet.Publish)) (stop func()) 
 	}, event.Lost)
 }
 
+func (p forProgram) WatchSample(f func(clientID string, m *packet.Publish)) (stop func()) {
+	return p.b.events.Read(func(e event.Event) { f(e.ClientID, e.Message) }, event.Checked)
+}
+
 func (p forProgram) UserOf(clientID string) string {
 	b := p.b
 	if s := b.registry.lookup(clientID); s != nil {

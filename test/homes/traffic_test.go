@@ -8,7 +8,6 @@ import (
 func (h *home) report(d *device) {
 	d.reports++
 	d.heard = h.now()
-	d.lapsed = false
 	h.whileConnected(d, func() { h.sendState(d) })
 }
 
@@ -26,7 +25,6 @@ func (h *home) lapse(d *device) {
 	h.passMinutes()
 	h.check()
 	d.hazard = false
-	d.lapsed = true
 	h.passMinutes()
 }
 

@@ -111,4 +111,9 @@ type Watcher interface {
 	// WatchHistoryLosses calls f for each new message that the history of this broker or of another node has no room
 	// for, until stop is called. f must return immediately, must not keep m, and must not call the broker.
 	WatchHistoryLosses(f func(m *packet.Publish)) (stop func())
+
+	// WatchSample calls f for the messages that the broker's recent activity records, until stop is called. These are
+	// all messages of a quiet broker. A busy one samples each topic once a second, and only a limited number of topics.
+	// f must return immediately, must not keep m, and must not call the broker.
+	WatchSample(f func(clientID string, m *packet.Publish)) (stop func())
 }

@@ -127,14 +127,21 @@ func (p *Probe) termsOf(topic, item string) terms {
 // userOf returns the stored user that a list element or a topic names, and otherwise the publisher. A name comes first,
 // because a gateway publishes for many devices.
 func (p *Probe) userOf(topic, item string) (name string, isKnown bool) {
-	device := p.deviceOf(topic)
-	names := strings.Split(device, "/")
-	for _, name := range slices.Backward(append(names, device, item)) {
-		if p.users.User(name) != nil {
-			return name, true
-		}
+	if name = NamedUser(p.deviceOf(topic), item, func(name string) bool { return p.users.User(name) != nil }); name != "" {
+		return name, true
 	}
 	return p.users.SenderAt(topic)
+}
+
+// NamedUser returns the user that a list element or a rule's name for a device names, or "". It tries the element, the
+// whole name, and then its levels from the last to the first.
+func NamedUser(device, item string, isUser func(name string) bool) string {
+	for _, name := range slices.Backward(append(strings.Split(device, "/"), device, item)) {
+		if isUser(name) {
+			return name
+		}
+	}
+	return ""
 }
 
 // limitOf reads a limit from an attribute, unless the attribute's name is empty.

@@ -13,6 +13,7 @@ type Declarations interface {
 	Read(m *Message, from Sender, wants func(field string) bool) []reading.Reading
 	Describe(*reading.Reading)
 	InterestIn(topic string) Interest
+	PulseOf(field string) time.Duration
 }
 
 // Interest says which declarations a topic has.
@@ -26,6 +27,16 @@ func (in *inbox) interestIn(topic string) Interest {
 		return (*d).InterestIn(topic)
 	}
 	return Interest{}
+}
+
+// hasLapsed reports whether the alarm of an entry has ended by itself at a time, because its device declares so.
+func (t *Table) hasLapsed(e *entry, millis int64) bool {
+	d := t.inbox.declarations.Load()
+	if d == nil {
+		return false
+	}
+	pulse := (*d).PulseOf(e.field)
+	return pulse > 0 && millis-e.millis > pulse.Milliseconds()
 }
 
 // Declare sets the declarations for the messages that are parsed from now on.

@@ -344,7 +344,7 @@ func (t *Table) put(g *group, topic string, from Sender, e entry) {
 		t.remembered[g] = true
 		t.inbox.setAlarmed(g.filter, true)
 	}
-	if e.alarm != old.alarm || e.muted != old.muted {
+	if e.alarm != old.alarm || e.muted != old.muted || (old.alarm && t.hasLapsed(&old, e.millis)) {
 		t.setAlarm(g, &e, e.alarm)
 	}
 	if e.alarm {

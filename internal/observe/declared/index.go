@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
 	"github.com/myelin-mqtt/myelin/internal/payload/jinja"
@@ -155,6 +156,14 @@ func (x *Index) InterestIn(name string) (sum current.Interest) {
 		sum.Detector = sum.Detector || e.isDetector
 	}
 	return sum
+}
+
+// PulseOf returns the Pulse of the entity with a field, or 0.
+func (x *Index) PulseOf(field string) time.Duration {
+	if e := x.fields[field]; e != nil {
+		return e.Pulse()
+	}
+	return 0
 }
 
 // isOwnedBy reports whether the sender of a message has declared the entity.

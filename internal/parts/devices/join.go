@@ -131,7 +131,7 @@ func (e *entry) isOnline() bool { return e.state == judge.Online || e.state == j
 
 // visibleTo reports whether a caller may know of the device. Only administrators can list the stored users.
 func (e *entry) visibleTo(admin bool) bool {
-	onlyStored := e.source == fromUser && !e.group && e.ID == "" && e.probe == nil && e.attention != judge.Alarmed
+	onlyStored := e.source == fromUser && !e.group && e.ID == "" && e.probe == nil && e.attention != judge.Alarmed && e.matches() == nil
 	return e.source != dropped && (admin || !onlyStored)
 }
 

@@ -90,8 +90,12 @@ func (r *roster) listedSender(topic string, from current.Sender, client func(id 
 	return client(from.Client)
 }
 
-// deviceOfValue is like listedSender. If the sender is not listed, it adds a device with the name of the topic.
+// deviceOfValue is like listedSender, but prefers a user that the topic names. If the sender is not listed, it adds a
+// device with the name of the topic.
 func (r *roster) deviceOfValue(topic string, from current.Sender) int32 {
+	if i := r.namedUser(topic, topic); i >= 0 && r.zigbeeAt(topic) < 0 {
+		return i
+	}
 	if i := r.listedSender(topic, from, r.client); i >= 0 {
 		return i
 	}

@@ -107,10 +107,27 @@ func (r *roster) deviceWithTopic(name, topic string) int32 {
 	if i := r.zigbeeAt(topic); i >= 0 {
 		return i
 	}
+	if i := r.namedUser(name, topic); i >= 0 {
+		return i
+	}
 	if i, ok := r.others["heard:"+name]; ok && !r.all[i].isAtOtherBroker() {
 		return i
 	}
 	return -1
+}
+
+// namedUser returns the index of the stored user that a rule's name for a topic names, or -1. A user with several
+// devices does not say which one is meant. If the name is the whole topic, a level such as home or garage may equal a
+// user by chance, so a user that has a client of its own does not count.
+func (r *roster) namedUser(name, topic string) int32 {
+	user := probe.NamedUser(name, "", func(user string) bool {
+		i, ok := r.users[user]
+		return ok && !r.all[i].group && (name != topic || r.all[i].reported.state == judge.Never)
+	})
+	if user == "" {
+		return -1
+	}
+	return r.users[user]
 }
 
 // lacksSender reports whether only a search of the broker's activity and history can find the device of a match.
@@ -118,9 +135,8 @@ func (a *API) lacksSender(r *roster, m *probe.Match) bool {
 	return r.deviceWithTopic(m.Device, m.Topic) < 0 && a.values.SenderAt(m.Topic) == current.Sender{}
 }
 
-// deviceAt returns the index of the device to which the values on a topic belong, or -1. The name that a rule has for
-// the topic decides only if the sender is unknown. client looks up a client identifier. from may be nil
-// unless lacksSender is true.
+// deviceAt returns the index of the device to which the values on a topic belong, or -1. As in a rule, a user that the
+// topic names comes before the sender. client looks up a client identifier. from may be nil unless lacksSender is true.
 func (a *API) deviceAt(r *roster, name, topic string, from *sender, client func(id string) int32) int32 {
 	if i := r.deviceWithTopic(name, topic); i >= 0 {
 		return i

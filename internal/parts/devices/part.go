@@ -98,11 +98,16 @@ func (s *service) start(ctx context.Context) (stop func(), err error) {
 	}
 	stopJournal := s.records.Start(s.Broker, dir, s.Log)
 	stopFeed := s.startFeed()
+	stopHearing := func() {}
+	if s.Started.Node == "" {
+		stopHearing = s.values.HearDetectors(ctx)
+	}
 	s.users.Remove = s.removeUser
 	privileged.Of(s.Broker).DiscardWillsOf(s.removed.IsLeaving)
 	stopFollowing := background.Start(ctx, s.followRemovals)
 	return func() {
 		stopFollowing()
+		stopHearing()
 		stopFeed()
 		stopJournal()
 		stopVisits()

@@ -58,6 +58,9 @@ func (f *Feed) StopFollowing() { f.live.end() }
 
 // dropUnheardAlarms removes the alarms whose ends the broker would no longer hear.
 func (l *live) dropUnheardAlarms() {
+	if l.values.hearsDetectors.Load() {
+		return
+	}
 	keys := cmp.Or(l.wanted.Load(), new(liveKeys))
 	l.values.Remove(func(v *current.Value) bool {
 		isHeard := keys.clients[v.Sender.Client] != nil || keys.topics[v.Topic] != nil

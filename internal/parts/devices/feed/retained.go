@@ -35,6 +35,13 @@ func (s *retainedScan) restart() {
 	s.next = time.Time{}
 }
 
+// untilNext returns how long it takes until another scan may begin.
+func (s *retainedScan) untilNext() time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return time.Until(s.next)
+}
+
 // ReadRetained brings the table up to date with the retained messages. Requests call it, so a broker without a history
 // pays nothing for a message.
 func (f *Feed) ReadRetained() {

@@ -76,7 +76,7 @@ func declaredSeries(v *current.Value, e *declared.Entity, values declared.Values
 	s.entity = e
 	s.Key = e.Field
 	s.Name = e.Name
-	if !v.Raw && !s.Alarm && !s.Low { // an owner who looks later must still see an alarm
+	if !v.Raw && !s.Alarm && !s.Low { // an owner who looks later must still see a low battery
 		s.Value, _ = e.TextAt(s.Value, v.At, time.Now())
 	}
 	s.Meaning = e.Meaning(s.Value)
