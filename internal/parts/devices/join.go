@@ -150,6 +150,7 @@ type roster struct {
 	incomplete string              // why it may lack something
 	findings   []judge.Finding     // see findings.go
 	alarms     uint64              // the revision of the current values
+	matches    int                 // of all rules; one gateway may have thousands
 	strangers  []judge.Finding     // refusals of clients that are no devices, the latest first
 
 	networks     []zigbee.Network
@@ -306,7 +307,7 @@ func (j *joined) isOutdated(age time.Duration, values *feed.Feed) bool {
 	switch {
 	case j.roster == nil || age < 0:
 		return true
-	case len(j.roster.all) < smallRoster:
+	case len(j.roster.all)+j.roster.matches < smallRoster:
 		return time.Since(j.roster.at) >= age
 	case values != nil && values.Revision() != j.roster.alarms:
 		return time.Since(j.roster.at) > min(alarmReuseFactor*j.took, lifeOfRoster)

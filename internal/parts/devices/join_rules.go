@@ -48,6 +48,7 @@ func (a *API) addMatches(ctx context.Context, r *roster, b *broker.Broker) {
 	senders := a.joined.matchSenders.find(ctx, b, a.recorded(), topics)
 	stored := a.storedProbes()
 	for _, rule := range rules {
+		r.matches += len(rule.Matches)
 		for _, x := range rule.Matches {
 			i := r.declaredAt(x.Quantity().Field)
 			switch kind, name, _ := strings.Cut(rule.DeviceID, ":"); {
