@@ -15,9 +15,7 @@ import (
 // FreeName lets the next probe with this name start without a history. Call it before a new probe is stored. It does
 // nothing if a probe has the name.
 func (s *Service) FreeName(name string) {
-	if s.Monitor.allJobs()[name] != nil {
-		s.Refresh() // it may just have been removed
-	}
+	s.CatchUp() // it may just have been removed
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.Monitor.allJobs()[name] == nil {

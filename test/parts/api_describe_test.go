@@ -177,6 +177,9 @@ func schemaOf(t reflect.Type, named object) object {
 			if doc := f.Tag.Get("doc"); doc != "" {
 				s["description"] = doc
 			}
+			if f.Type.Kind() == reflect.Pointer && options == "" && s["type"] != nil {
+				s["type"] = []any{s["type"], "null"}
+			}
 			properties[name] = s
 			if options == "" {
 				required = append(required, name)

@@ -110,7 +110,9 @@ func TestStatusPageShowsTheDowntime(t *testing.T) {
 			at := now.Add(time.Duration(s)*time.Second - time.Hour)
 			for _, location := range []string{"attic", "cellar"} {
 				if isDown(s) {
-					runs = append(runs, probe.Result{Probe: "a", Location: location, Run: uint64(s/5 + 1), Scheduled: at, Class: probe.FailTimeout})
+					runs = append(runs, probe.Result{
+						Probe: "a", Location: location, Run: uint64(s/5 + 1), Scheduled: at, Class: probe.FailTimeout,
+					})
 				}
 			}
 		}

@@ -202,8 +202,8 @@ const row = (probe, span, page) =>
  */
 function cells(probes, label, span) {
   const places = probes.flatMap((probe) => probe.places)
-  const ran = probes.some((probe) => probe.slots.some((share) => share >= 0))
-  const availability = Math.min(...places.map((place) => place.availability))
+  const availability = Math.min(...places.map((place) => place.availability ?? Infinity))
+  const ran = Number.isFinite(availability)
   const slow = Math.max(...probes.map((probe) => probe.p95))
   const days = Math.min(...places.map((place) => place.certificate_days ?? Infinity))
   return [

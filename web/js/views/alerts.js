@@ -194,23 +194,30 @@ function who(it, page) {
 }
 
 /** The objective with the least budget comes first. @param {Objective} a @param {Objective} b */
-const worst = (a, b) => a.budget_left - b.budget_left || b.burn_rate - a.burn_rate
+const worst = (a, b) =>
+  (a.budget_left ?? 100) - (b.budget_left ?? 100) || (b.burn_rate ?? 0) - (a.burn_rate ?? 0)
 
 /** Shows an objective with a gauge of its remaining error budget, and its burn rate. @param {Objective} it */
 function objective(it) {
-  const spent = it.budget_left <= 0
-  const seconds = ((it.budget_left / 100) * it.window) / it.burn_rate
-  const fast = !spent && seconds < it.window / 10
-  const left = `${count(Math.max(it.budget_left, 0))} %`
-  return h(
-    'li',
-    { key: JSON.stringify([it.objective, it.probe]), class: spent ? 'spent' : fast ? 'fast' : '' },
+  const key = JSON.stringify([it.objective, it.probe])
+  const head = [
     h('h3.name', name(it.objective)),
     h(
       'small.soft.name',
       probeTitle(it.probe),
       it.within_ms ? `, ${it.phase} within ${count(it.within_ms)} ms` : undefined,
     ),
+  ]
+  if (it.good === null || it.budget_left === null)
+    return h('li', { key }, head, h('p', `Unknown: there were no runs in ${span(it.window)}.`))
+  const spent = it.budget_left <= 0
+  const seconds = ((it.budget_left / 100) * it.window) / (it.burn_rate ?? 0)
+  const fast = !spent && seconds < it.window / 10
+  const left = `${count(Math.max(it.budget_left, 0))} %`
+  return h(
+    'li',
+    { key, class: spent ? 'spent' : fast ? 'fast' : '' },
+    head,
     h('p.good', h('b', percent(it.good)), ` of ${it.goal} % in ${span(it.window)}`),
     h(
       'div.tank',
@@ -231,13 +238,15 @@ function objective(it) {
           ? state('warning', `${left} of the error budget left, exhausted in ${span(seconds)}`)
           : `${left} of the error budget left`,
     ),
-    h(
-      'small.soft',
-      it.burn_rate < 0.05
-        ? 'Nothing spent in the last hour'
-        : `Burn rate in the last hour: ${count(it.burn_rate)} times the allowed rate`,
-    ),
+    h('small.soft', burnRate(it.burn_rate)),
   )
+}
+
+/** @param {number | null} rate in the last hour */
+function burnRate(rate) {
+  if (rate === null) return 'No runs in the last hour'
+  if (rate < 0.05) return 'Nothing spent in the last hour'
+  return `Burn rate in the last hour: ${count(rate)} times the allowed rate`
 }
 
 /** @param {number} left in percent, not above 0 */

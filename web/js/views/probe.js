@@ -326,9 +326,10 @@ function figures(items, timed) {
   return h(
     'dl.figures',
     Object.entries(names).map(([period, label]) => {
-      const [now, then] = [of(period, false), of(period, true)]
-      const worse = Boolean(now && now.availability < (then?.availability ?? 100) - 0.05)
-      return figure(label, now && percent(now.availability), then && percent(then.availability), worse)
+      const [now, then] = [false, true].map((before) => of(period, before)?.availability ?? undefined)
+      const worse = now !== undefined && now < (then ?? 100) - 0.05
+      const [value, earlier] = [now, then].map((it) => (it === undefined ? undefined : percent(it)))
+      return figure(label, value, earlier, worse)
     }),
     timed && [
       duration('Median, 24 hours', 'p50'),
@@ -439,9 +440,12 @@ function runsRow(it, group, line) {
     label: [mark(stateOf(place?.state ?? 'stale')), h('span.name', text)],
     chart: h('m-marks', {
       data: { slots, every: everyOf(line.step_ms) },
-      ariaLabel: `${text}: ${percent(group.availability)} of ${plural(group.runs, 'run')} succeeded`,
+      ariaLabel:
+        group.availability === null
+          ? `${text}: not measured`
+          : `${text}: ${percent(group.availability)} of ${plural(group.runs, 'run')} succeeded`,
     }),
-    now: group.runs ? percent(group.availability) : '',
+    now: group.availability === null ? '' : percent(group.availability),
     read(i) {
       const [ok, failed, excluded, missed] = [group.ok, group.failed, group.excluded, group.missed].map(
         (all) => all?.[i] ?? 0,
