@@ -2,7 +2,6 @@ package monitor
 
 import (
 	"context"
-	"encoding/json"
 	"maps"
 	"slices"
 	"sync"
@@ -38,11 +37,7 @@ func (w *waitingRecord) follow(catalog store.Catalog) error {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		for _, r := range records {
-			w.stored = nil
-			if err := json.Unmarshal(r.Value, &w.stored); err != nil && len(r.Value) > 0 {
-				w.record.log.Error("a stored record cannot be read", "key", r.Key, "err", err)
-				w.stored = nil
-			}
+			w.stored = decodeRecord[[]loss](r, w.record.log)
 			w.version = r.Version
 		}
 	})

@@ -73,12 +73,7 @@ func (w *lossWatch) follow(catalog store.Catalog) error {
 	w.record.catalog = catalog
 	return catalog.Follow(reportsKey, func(records []store.Record) {
 		for _, r := range records {
-			var all lossReports
-			if err := json.Unmarshal(r.Value, &all); err != nil && len(r.Value) > 0 {
-				w.record.log.Error("a stored record cannot be read", "key", r.Key, "err", err)
-				all = nil
-			}
-			w.set(all, r.Version)
+			w.set(decodeRecord[lossReports](r, w.record.log), r.Version)
 		}
 	})
 }
@@ -260,6 +255,15 @@ type reportRecord struct {
 	log     *slog.Logger
 	catalog store.Catalog // nil: the reports are only in memory
 	failing bool          // the last save has failed
+}
+
+// decodeRecord returns the content of a record. If that is damaged, it logs the error and returns the zero value.
+func decodeRecord[T any](r store.Record, log *slog.Logger) (content T) {
+	if err := json.Unmarshal(r.Value, &content); err != nil && len(r.Value) > 0 {
+		log.Error("a stored record cannot be read", "key", r.Key, "err", err)
+		return *new(T)
+	}
+	return content
 }
 
 // save replaces the record, unless another node has changed it since the given version.
