@@ -40,9 +40,9 @@ func (e *Engine) adoptSpells(a *Alert) {
 		return
 	}
 	missing := slices.Clone(a.Silent)
-	for _, x := range e.senders.ways { // the last run may have failed before it could list them
+	for _, x := range e.senders.ways {
 		for id, known := range x.ledgers[a.Key] {
-			if id.Device != "" && !known.Closed {
+			if len(a.Silent) == 0 && id.Device != "" && !known.Closed { // the last run could not list them
 				missing = append(missing, id.Device)
 			}
 		}

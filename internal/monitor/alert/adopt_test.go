@@ -45,3 +45,31 @@ func TestAWaitingMessageOfAnEarlierReleaseIsSentOnce(t *testing.T) {
 		p.expect(t, "one that the file did not list recovers", "-r?device=freezer-2")
 	})
 }
+
+// missingOfEarlierRelease has an alert on the device b. While the receiver was down, a has returned, and c has fallen
+// silent and returned.
+const missingOfEarlierRelease = `{
+"alerts": [{"rule": "down", "probe": "p", "severity": "critical", "since": "2000-01-01T00:00:00Z", "fired": "2000-01-01T00:00:00Z",
+	"told_severity": "critical", "to": ["ops"], "silent": ["b"]}],
+"waiting": {"ops": [
+	{"state": "changed", "rule": "down", "probe": "p", "severity": "critical", "per_device": true, "fired": "2000-01-01T00:00:00Z",
+		"at": "2000-01-01T00:00:00Z", "last": {"class": "timeout", "silent": ["b", "c"]}},
+	{"state": "changed", "rule": "down", "probe": "p", "severity": "critical", "per_device": true, "fired": "2000-01-01T00:00:00Z",
+		"at": "2000-01-01T00:00:00Z", "last": {"class": "timeout", "silent": ["b"]}}]},
+"receipts": {"ops": [{"rule": "down", "probe": "p", "fired": "2000-01-01T00:00:00Z", "arrived": "2000-01-01T00:00:00Z"}]},
+"incidents": {"ops": [{"rule": "down", "probe": "p", "stamp": "x", "incidents": [{"device": "a"}, {"device": "b"}]}]}}`
+
+func TestAnUpgradeDuringAnOutageKeepsEachIncident(t *testing.T) {
+	withPager(t, func(t *testing.T, w fleet, p *pager) {
+		w.stop()
+		if err := os.WriteFile(w.o.File, []byte(missingOfEarlierRelease), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		w.start()
+		if got := len(w.e.spells["p"]); got != 1 {
+			t.Errorf("%d devices count as missing, want only b", got)
+		}
+		w.misses("b")
+		p.expect(t, "after the upgrade", "+p?device=b", "+p?device=c", "-p?device=a", "-p?device=c")
+	})
+}

@@ -108,6 +108,7 @@ func (all Open) Follow(r *probe.Result, isCurrent func(place string) bool) (chan
 	for _, end := range r.Ended {
 		if s := all[end.Identity()]; s != nil && s.isEndedBy(&end, listed[s.id]) {
 			end.Reason = end.EndReason()
+			end.Device = s.match.Device // a changed filter may have renamed it
 			end.Since = cmp.Or(end.Since, s.match.Since)
 			leave(s, r.Location, end)
 		}
