@@ -186,7 +186,8 @@ func start(ts *testscript.TestScript, neg bool, args []string) {
 	d.cmd.Stderr = log
 	d.cmd.Dir = ts.MkAbs(".")
 	d.cmd.Env = []string{"PATH=" + path}
-	for _, v := range []string{"MYELIN_CPUPROFILE", "MYELIN_CONFIG", "GOCOVERDIR", "GORACE"} {
+	passed := []string{"MYELIN_CPUPROFILE", "MYELIN_CONFIG", "MYELIN_CONTAINER", "MYELIN_ALLOW_UNAUTHENTICATED", "GOCOVERDIR", "GORACE"}
+	for _, v := range passed {
 		if s := ts.Getenv(v); s != "" {
 			d.cmd.Env = append(d.cmd.Env, v+"="+s)
 		}
