@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
 	"github.com/myelin-mqtt/myelin/internal/observe/journal"
@@ -160,7 +161,7 @@ func (a *API) failures(ctx context.Context, s *api.Server, q journal.Query) (all
 	asked := a.answeringNodes(s)
 	found, missing := a.records.Failures(ctx, s, asked, q)
 	for _, f := range found {
-		f.Text = capitalize(f.Text)
+		f.Text = phrase.Capitalize(f.Text)
 		all = append(all, activity.Failure(f.Entry, isAdmin(ctx)))
 	}
 	for _, node := range s.OtherNodes() {

@@ -35,6 +35,10 @@ func TestAValueBelongsToTheUserThatItsTopicNames(t *testing.T) {
 				h.t.Errorf("%s: got the attention %q, want %q", id, got, want)
 			}
 		}
+		removal := h.api.planRemoval(h.server.Broker(), r, &r.all[r.watchedAs("user:freezer-20")])
+		if !removal.Topics["cold/freezer-20/reading"] || removal.Topics["cold/freezer-21/reading"] {
+			h.t.Errorf("removing the freezer covers %v, want only its own reading", removal.Topics)
+		}
 	})
 }
 

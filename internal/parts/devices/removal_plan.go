@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/internal/core/privileged"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
@@ -129,6 +130,12 @@ func (a *API) addOwnValues(p *removalPlan) {
 		p.addTopic(x.topic)
 		if e.source == fromZigbee {
 			p.addTopic(x.topic + zigbee.AvailabilitySuffix)
+		}
+		for _, f := range e.verdictFindings() { // a gateway may have sent a value on a topic that names the user
+			isValue := f.Trouble == judge.MatchesRule || f.Trouble == judge.HasAlarm
+			if isValue && e.source == fromUser && slices.Contains(strings.Split(f.Topic, "/"), e.name) {
+				p.addTopic(f.Topic)
+			}
 		}
 		for _, entity := range cmp.Or(e.declared(), new(declaredPart)).entities {
 			p.Fields[entity.Field] = true

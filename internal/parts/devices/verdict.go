@@ -4,9 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"time"
-	"unicode"
-	"unicode/utf8"
 
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/core/cause"
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
@@ -115,7 +114,7 @@ func (e *entry) problems(n int, admin bool) (all []DeviceProblem) {
 	for _, f := range e.verdictFindings()[:min(n, len(e.verdictFindings()))] {
 		p := problemOf(f.ShownTo(admin))
 		if f.Trouble == judge.IsMissing {
-			p.Detail = capitalize(e.details.verdict.Detail(new(e.facts())))
+			p.Detail = phrase.Capitalize(e.details.verdict.Detail(new(e.facts())))
 		}
 		all = append(all, p)
 	}
@@ -125,22 +124,14 @@ func (e *entry) problems(n int, admin bool) (all []DeviceProblem) {
 func problemOf(f judge.Finding) DeviceProblem {
 	words := f.Words()
 	if f.Trouble != judge.MatchesRule { // a match begins with the name of a field
-		words.Seen = capitalize(words.Seen)
+		words.Seen = phrase.Capitalize(words.Seen)
 	}
 	topic := cmp.Or(f.Topic, f.Cause.Topic)
 	isDenied := (f.IsDenial() && !f.AllowedNow) || f.Cause.Kind == cause.WillDenied
 	isClosed := f.Trouble != judge.CannotSubscribe && api.IsClosedTopic(topic)
 	return DeviceProblem{
 		Text: words.Seen, Usually: words.Usually, Count: f.Count, AtLeast: f.AtLeast, Since: f.Since, Last: f.Last,
-		Reason: f.Reason(), Topic: topic, Title: f.Title(1), Particulars: capitalize(f.Particulars()),
+		Reason: f.Reason(), Topic: topic, Title: f.Title(1), Particulars: phrase.Capitalize(f.Particulars()),
 		Critical: f.IsCritical(), Denied: isDenied && !isClosed,
 	}
-}
-
-func capitalize(text string) string {
-	if text == "" {
-		return ""
-	}
-	first, size := utf8.DecodeRuneInString(text)
-	return string(unicode.ToUpper(first)) + text[size:]
 }
