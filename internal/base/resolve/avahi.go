@@ -17,10 +17,9 @@ import (
 // avahi is the path of an Avahi daemon's socket.
 type avahi string
 
-const (
-	avahiSocket    avahi = "/run/avahi-daemon/socket"
-	maxAvahiAnswer       = 1024
-)
+const avahiSocket avahi = "/run/avahi-daemon/socket"
+
+const maxAvahiAnswer = 1024
 
 // query implements queryFunc. Avahi answers "+ INTERFACE PROTOCOL NAME ADDRESS", or an error that starts with "-".
 func (a avahi) query(ctx context.Context, name string) (netip.Addr, error) {
