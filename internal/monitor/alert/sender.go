@@ -113,7 +113,7 @@ type senders struct {
 	done []Delivery
 	sent map[string]Sent // by receiver
 
-	hasUnsavedSpells bool // see Engine.storedSpells
+	hasUnsavedSpells bool // see Engine.takeSpellChanges
 }
 
 // sender is a receiver with its pending messages.

@@ -78,12 +78,21 @@ type owner struct {
 	IsAdopting bool      `json:"adopting,omitempty"`
 }
 
-// storedSpells returns the stored form of the spells, and whether they have changed since the last call in a way that
-// the rest of the state may not show. mu is held.
-func (e *Engine) storedSpells() (f *spell.File[owner], haveChanged bool) {
+// takeSpellChanges reports whether spells or marks have changed since the last call, in a way that the rest of the
+// state may not show.
+func (e *Engine) takeSpellChanges() (haveChanged bool) {
 	e.senders.mu.Lock()
 	defer e.senders.mu.Unlock()
-	f = spell.NewFile[owner](e.spells)
+	haveChanged = e.senders.hasUnsavedSpells
+	e.senders.hasUnsavedSpells = false
+	return haveChanged
+}
+
+// storedSpells returns the stored form of the spells; mu is held.
+func (e *Engine) storedSpells() *spell.File[owner] {
+	e.senders.mu.Lock()
+	defer e.senders.mu.Unlock()
+	f := spell.NewFile[owner](e.spells)
 	for _, a := range e.alerts {
 		f.AddMarks(owner{Key: a.Key, IsAdopting: a.isAdopting}, &a.announced)
 	}
@@ -92,9 +101,7 @@ func (e *Engine) storedSpells() (f *spell.File[owner], haveChanged bool) {
 			f.AddMarks(owner{Key: r.Key, Fired: r.Fired, Receiver: name}, &r.marks)
 		}
 	}
-	haveChanged = e.senders.hasUnsavedSpells
-	e.senders.hasUnsavedSpells = false
-	return f, haveChanged
+	return f
 }
 
 // restoreMarks loads stored marks. The engine is not in use yet.

@@ -32,7 +32,11 @@ type storedMarks[Owner any] struct {
 
 // NewFile returns a file with the open spells of each probe. It does not change with them.
 func NewFile[Owner any](byProbe map[string]Open) *File[Owner] {
-	f := &File[Owner]{index: map[*Spell]int{}}
+	n := 0
+	for _, open := range byProbe {
+		n += len(open)
+	}
+	f := &File[Owner]{Spells: make([]storedSpell, 0, n), index: make(map[*Spell]int, n)}
 	for name, open := range byProbe {
 		for _, s := range open {
 			f.add(name, s)
