@@ -39,13 +39,9 @@ func (e *Engine) adoptSpells(a *Alert) {
 		e.adoptMarks(a, !a.hasUntoldFingerprint())
 		return
 	}
-	missing := slices.Clone(a.Silent)
-	for _, x := range e.senders.ways {
-		for id, known := range x.ledgers[a.Key] {
-			if len(a.Silent) == 0 && id.Device != "" && !known.Closed { // the last run could not list them
-				missing = append(missing, id.Device)
-			}
-		}
+	missing := a.Silent
+	if len(missing) == 0 { // the last run may have failed before it could list them
+		missing = e.senders.devicesWithIncidents(a.Key)
 	}
 	if len(missing) == 0 || a.Absence != nil || !a.Clear.IsZero() {
 		return
@@ -54,6 +50,18 @@ func (e *Engine) adoptSpells(a *Alert) {
 		open.Add(probe.Match{Device: name, Words: "missing", Since: a.Since}, nil)
 	}
 	e.adoptMarks(a, true)
+}
+
+// devicesWithIncidents returns the devices of an alert for which a receiver has an open incident.
+func (s *senders) devicesWithIncidents(k Key) (devices []string) {
+	for _, x := range s.ways {
+		for id, known := range x.ledgers[k] {
+			if id.Device != "" && !known.Closed {
+				devices = append(devices, id.Device)
+			}
+		}
+	}
+	return devices
 }
 
 // adoptMarks marks the open spells of an alert without a notification; mu is held.
