@@ -1,8 +1,10 @@
 package alert
 
 import (
+	"fmt"
 	"os"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -71,5 +73,25 @@ func TestAnUpgradeDuringAnOutageKeepsEachIncident(t *testing.T) {
 		}
 		w.misses("b")
 		p.expect(t, "after the upgrade", "+p?device=b", "+p?device=c", "-p?device=a", "-p?device=c")
+	})
+}
+
+func TestOldIncidentsAreSentOnceAcrossAttempts(t *testing.T) {
+	const devices = 80 // their events exceed the rate limit
+	var names []string
+	for i := range devices {
+		names = append(names, fmt.Sprintf(`"c%d"`, i))
+	}
+	stored := strings.Replace(missingOfEarlierRelease, `"c"`, strings.Join(names, ", "), 1)
+	withPager(t, func(t *testing.T, w fleet, p *pager) {
+		w.stop()
+		if err := os.WriteFile(w.o.File, []byte(stored), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		w.start()
+		w.misses("b")
+		if got, want := len(p.after(time.Hour)), 2*devices+2; got != want || len(p.keys()) != 1 {
+			t.Errorf("got %d events and the incidents %q, want %d events and only b", got, p.keys(), want)
+		}
 	})
 }

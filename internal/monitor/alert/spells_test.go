@@ -70,6 +70,19 @@ func TestTheWorstReasonEndsAnAlert(t *testing.T) {
 	}
 }
 
+func TestAnEndHasTheNameOfItsStart(t *testing.T) {
+	x := new(inbox)
+	withFleet(t, x, func(t *testing.T, w fleet) {
+		warm := warmNow(1)
+		w.finds(warm...)
+		time.Sleep(groupWait)
+		warm[0].Device = "f/freezer-0" // as under a changed filter
+		w.ends(probe.NotSelected, warm)
+		time.Sleep(groupWait)
+		wants(t, "at the end", x.take(), "REMOVED: freezer-0: ")
+	})
+}
+
 func TestAForgottenDeviceHasNotRecovered(t *testing.T) {
 	x := new(inbox)
 	withFleet(t, x, func(t *testing.T, w fleet) {
