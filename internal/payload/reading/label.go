@@ -5,8 +5,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"unicode"
-	"unicode/utf8"
+
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 )
 
 // stateWords has the words for on and off, by device class.
@@ -94,9 +94,8 @@ func ReadableName(device, name, class string) string {
 		words[i] = cmp.Or(plainWords[word], word)
 	}
 	label := cmp.Or(strings.Join(words, " "), name)
-	first, size := utf8.DecodeRuneInString(label)
-	if size == 0 || hasInnerCapital.MatchString(label) {
+	if hasInnerCapital.MatchString(label) {
 		return label
 	}
-	return string(unicode.ToUpper(first)) + label[size:]
+	return phrase.Capitalize(label)
 }
