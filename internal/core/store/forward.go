@@ -12,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/myelin-mqtt/myelin/internal/core/outcome"
 	"github.com/myelin-mqtt/myelin/internal/core/route"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/topic"
@@ -151,14 +152,24 @@ type Stamp struct {
 	// Position increases with each message. If it is 0, the position is the message's Delivery.LSN.
 	Position  uint64 `json:"position,omitempty"`
 	Publisher string `json:"publisher,omitempty"` // a client identifier
+	// ID is zero unless the message is tracked.
+	ID outcome.ID `json:"id,omitzero"`
 }
 
-// stampVersion is the first byte of an encoded Stamp.
-const stampVersion = 1
+// The first byte of an encoded Stamp. The ID of a tracked message follows it.
+const (
+	stampVersion        = 1
+	trackedStampVersion = 2
+)
 
 // Append appends the encoding of s to b.
 func (s Stamp) Append(b []byte) []byte {
-	b = binary.AppendUvarint(append(b, stampVersion), uint64(s.Millis))
+	if s.ID == (outcome.ID{}) {
+		b = append(b, stampVersion)
+	} else {
+		b = append(append(b, trackedStampVersion), s.ID[:]...)
+	}
+	b = binary.AppendUvarint(b, uint64(s.Millis))
 	return append(binary.AppendUvarint(b, s.Position), s.Publisher...)
 }
 
@@ -170,22 +181,28 @@ func (s Stamp) On(m *packet.Publish) *packet.Publish {
 
 // ParseStamp decodes what Append has written.
 func ParseStamp(b []byte) (Stamp, bool) {
-	if len(b) == 0 || b[0] != stampVersion {
+	var id outcome.ID
+	switch {
+	case len(b) > 0 && b[0] == stampVersion:
+		b = b[1:]
+	case len(b) > len(id) && b[0] == trackedStampVersion:
+		b = b[1+copy(id[:], b[1:]):]
+	default:
 		return Stamp{}, false
 	}
-	millis, n := binary.Uvarint(b[1:])
-	position, m := binary.Uvarint(b[1+max(n, 0):])
+	millis, n := binary.Uvarint(b)
+	position, m := binary.Uvarint(b[max(n, 0):])
 	if n <= 0 || m <= 0 {
 		return Stamp{}, false
 	}
-	return Stamp{int64(millis), position, string(b[1+n+m:])}, true
+	return Stamp{int64(millis), position, string(b[n+m:]), id}, true
 }
 
 // StampIn decodes the Stamp from the note of a stored message. If the note lacks the position or the time, StampIn uses
 // lsn or millis instead. Both may be missing, because a copy of a retained message may have no stamp at all.
 func StampIn(note []byte, lsn uint64, millis int64) Stamp {
 	s, _ := ParseStamp(note)
-	return Stamp{cmp.Or(s.Millis, millis), cmp.Or(s.Position, lsn), s.Publisher}
+	return Stamp{cmp.Or(s.Millis, millis), cmp.Or(s.Position, lsn), s.Publisher, s.ID}
 }
 
 // MarkImported returns a copy of a retained message that another broker has accepted. The mark is an empty Stamp, which

@@ -21,6 +21,9 @@ type Withdrawer interface {
 	// A Cluster returns ErrConnected if the client is connected to another node. It fails unless all nodes can read the
 	// record. Called without positions, it waits until Waiting yields everything that was published before.
 	Withdraw(ctx context.Context, clientID string, positions []uint64) (dropped []Waiting, err error)
+	// Unretain deletes those of the given retained messages that no other has replaced, and publishes nothing. They
+	// must come from Engine.RetainedMessage. It blocks until that is durable, and returns how many it has deleted.
+	Unretain(ctx context.Context, messages []*packet.Publish) (deleted int, err error)
 }
 
 // Waiting describes a message in a queue.
