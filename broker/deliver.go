@@ -5,9 +5,11 @@ import (
 	"math"
 
 	"github.com/myelin-mqtt/myelin/internal/core/event"
+	"github.com/myelin-mqtt/myelin/internal/core/outcome"
 	"github.com/myelin-mqtt/myelin/internal/core/qos"
 	"github.com/myelin-mqtt/myelin/internal/core/route"
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -39,6 +41,7 @@ func (w *worker) prepareWaiting(p *packet.Publish) outgoing {
 type sendOptions struct {
 	copies
 	subIDs *[]uint32 // several subscription identifiers; see store.Delivery
+	lsn    uint64    // of a stored message with QoS 0
 	subID  uint32    // the only subscription identifier; 0: none
 	group  uint32    // see qos.Slot
 	id     uint16
@@ -51,6 +54,11 @@ type sendOptions struct {
 
 func (f *sendOptions) retain() bool { return f.flags&qos.Retain != 0 }
 func (f *sendOptions) dup() bool    { return f.flags&qos.Resend != 0 } // [MQTT-3.3.1-1]
+
+// slotFor describes a message with QoS 0, which never enters the window.
+func (f *sendOptions) slotFor(p *packet.Publish) *qos.Slot {
+	return &qos.Slot{Msg: p, LSN: f.lsn, Flags: f.flags}
+}
 
 // deliver sends the messages of m directly to one session, bypassing the store. m must be prepared. It
 // returns false if the session has no connection, or if its client may not read the messages.
@@ -115,14 +123,17 @@ func (w *worker) sendOrQueue(s lockedSession, out *outgoing, f *sendOptions) {
 		queued := s.io.Queued()
 		switch {
 		case !f.burst && w.isSlow(s.session, queued):
-			s.lose(p, DropSlow)
+			s.drop(0, f.slotFor(p), DropSlow)
 		case w.opts.metered && f.flags&qos.Durable == 0 && w.overQuota(s.session):
-			s.lose(p, DropQuota)
+			s.drop(0, f.slotFor(p), DropQuota)
 		default:
-			if w.send(s.session, out, f) {
-				w.noteBurst(s.session, queued, len(p.Payload()), f.burst)
-			} else {
-				s.lose(p, DropTooLarge)
+			if !w.send(s.session, out, f) {
+				s.drop(0, f.slotFor(p), DropTooLarge)
+				return
+			}
+			w.noteBurst(s.session, queued, len(p.Payload()), f.burst)
+			if f.flags&qos.Durable != 0 || store.IsTracked(p) {
+				w.b.settle(s.session, f.slotFor(p), outcome.Fate{State: outcome.Sent})
 			}
 		}
 		return
@@ -182,13 +193,16 @@ func (w *worker) noteBurst(s *session, queued, size int, burst bool) {
 	s.out.Burst = int32(min(max(min(int(s.out.Burst), queued), size), math.MaxInt32))
 }
 
-// drop removes a message from the window and the store, and records its loss. id is the packet identifier, or 0.
+// drop removes a message from the window and the store, and records its loss. id is the packet identifier, or 0. The
+// message has not been sent on this connection.
 func (s lockedSession) drop(id uint16, x *qos.Slot, why DropReason) {
 	s.out.Send.Drop(id)
-	if s.store != nil && x.Flags&qos.Durable != 0 {
-		s.store.Ack(x.LSN)
+	possiblySent := x.Flags&qos.Resend != 0
+	stored := s.store != nil && x.Flags&qos.Durable != 0
+	if stored {
+		s.store.Settle(x.LSN, outcome.Drop(why, possiblySent))
 	}
-	s.lose(x.Msg, why)
+	s.note(lostMessage{m: x.Msg, why: why, direct: !stored, possiblySent: possiblySent})
 }
 
 // send queues a PUBLISH for a connected session. It returns false if the packet exceeds the client's Maximum Packet

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/myelin-mqtt/myelin/internal/core/event"
+	"github.com/myelin-mqtt/myelin/internal/core/outcome"
 	"github.com/myelin-mqtt/myelin/internal/core/qos"
 	"github.com/myelin-mqtt/myelin/internal/core/route"
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
@@ -24,11 +25,12 @@ type publication struct {
 	storedRun bool        // see storeRun
 	bypass    bool        // see storeMessage
 	oversized bool        // see oversized.go
+	matched   bool        // set by distribute: a subscriber gets it, or it is retained; the history does not count
 
 	willOf       *session      // the session whose will it is
-	confirmation *confirmation // nil unless the outcome is unconfirmed
+	confirmation *confirmation // nil unless the result is unconfirmed
 
-	// These fields are passed to the store. If the outcome is pending, the store later calls completer with token.
+	// These fields are passed to the store. If the result is pending, the store later calls completer with token.
 	inbound   store.Inbound
 	completer store.Completer
 	token     uint64
@@ -49,14 +51,14 @@ func (m *publication) isWithheld() bool { return m.inbound.Presence }
 // count returns the number of messages.
 func (m *publication) count() int { return max(1, len(m.run)) }
 
-// outcome is the result of distributing a message that was accepted.
-type outcome uint8
+// distribution is the result of distributing a message that was accepted.
+type distribution uint8
 
 const (
-	delivered   outcome = iota // a subscriber gets it, or it is retained
-	unmatched                  // no subscriber gets it
-	pending                    // the store will call the completer
-	unconfirmed                // it is oversized, and the completer is called when its subscribers have answered
+	delivered   distribution = iota // a subscriber gets it, or it is retained
+	unmatched                       // no subscriber gets it
+	pending                         // the store will call the completer
+	unconfirmed                     // it is oversized, and the completer is called when its subscribers have answered
 )
 
 // refPayloadSize is the minimum size of a payload, in bytes, that is queued by reference instead of being copied.
@@ -65,9 +67,12 @@ const refPayloadSize = 4096
 // distribute sends a message to all its subscribers.
 //
 // If the message is retained or goes to durable sessions, the store has to accept it first. If the store refuses, no
-// subscriber gets the message, and distribute returns the store's error. If m holds several messages, the outcome
+// subscriber gets the message, and distribute returns the store's error. If m holds several messages, the result
 // describes the last message.
-func (w *worker) distribute(m *publication) (outcome, error) {
+func (w *worker) distribute(m *publication) (distribution, error) {
+	if store.IsTracked(m.msg) {
+		m.inbound.Tracking = w.trackingOf(m)
+	}
 	// This branch is not a method of shape, because an interface call would make m escape to the heap.
 	if w.b.cluster != nil {
 		return w.distributeInCluster(m)
@@ -86,18 +91,16 @@ func (w *worker) distribute(m *publication) (outcome, error) {
 		}
 	}
 	queued := len(m.to.targets) > 0
-	sent := w.deliverToAll(m)
+	m.matched = w.deliverToAll(m) || m.msg.Retain()
 	switch {
 	case m.confirmation != nil:
 		m.confirmation.Done(0, nil)
 		return unconfirmed, nil
 	case !done:
 		return pending, nil
-	case queued:
-		return delivered, nil
-	case m.inbound.Redelivery: // only a stored session can take over a stored message
+	case m.inbound.Redelivery && !queued: // only a stored session can take over a stored message
 		return unmatched, nil
-	case sent || m.msg.Retain():
+	case m.inbound.Redelivery || m.matched:
 		return delivered, nil
 	}
 	return unmatched, nil
@@ -117,10 +120,10 @@ func (w *worker) route(m *publication) {
 	}
 }
 
-// concernsStore reports whether the store has to retain or queue the message, record its packet identifier, or delete a
-// will.
+// concernsStore reports whether the store has to retain, queue or track the message, record its packet identifier, or
+// delete a will.
 func (m *publication) concernsStore() bool {
-	return m.msg.Retain() || len(m.to.targets) > 0 || m.inbound.From != nil || m.inbound.WillOf != nil
+	return m.msg.Retain() || len(m.to.targets) > 0 || m.inbound.From != nil || m.inbound.WillOf != nil || m.inbound.Tracking != nil
 }
 
 // commit passes a message or a run to the store, and shortens the run to what the store has taken. done is false if the
@@ -129,6 +132,8 @@ func (w *worker) commit(m *publication) (done bool, err error) {
 	switch {
 	case m.run != nil:
 		done, m.bypass, err = w.storeRun(m)
+	case m.inbound.Tracking != nil && w.isOversized(m):
+		err = store.ErrTooLarge
 	case w.isOversized(m):
 		m.oversized = true
 		done, err = w.storeOversized(m)
@@ -192,6 +197,9 @@ func (w *worker) findTargets(m *publication) {
 // delivers the message directly to the connected subscribers.
 func (w *worker) storeMessage(m *publication) (done, bypass bool, err error) {
 	for {
+		if m.inbound.Tracking != nil {
+			w.listDirect(m)
+		}
 		done, err = w.b.store.Publish(w.keepForStore(m.msg, &m.copies, w.stampFor(m)), m.to.targets, m.inbound, m.completer, m.token)
 		clear(m.to.targets) // but not its length, from which distribute sees that there were targets
 		if err != store.ErrMemberEnded {
@@ -204,7 +212,7 @@ func (w *worker) storeMessage(m *publication) (done, bypass bool, err error) {
 		return false, false, nil
 	}
 	// A will with QoS 2 is an exception: a store that has failed still has it, and publishes it after the restart.
-	if err != nil && m.inbound.Kind(m.msg) != sess.Refusable && m.msg.QoS() < 2 {
+	if err != nil && m.inbound.Kind(m.msg) != sess.Refusable && m.msg.QoS() < 2 && !m.inbound.NeedsCommit() {
 		return true, true, nil
 	}
 	return done, false, err
@@ -227,6 +235,11 @@ func (w *worker) deliverToNewSubscribers(m *publication) {
 			continue
 		}
 		w.addTarget(sub, &late)
+		if store.IsTracked(m.msg) {
+			for _, clientID := range w.appendDirect(nil, sub, &late) {
+				w.b.store.AddDirect(store.TrackedID(m.msg), clientID)
+			}
+		}
 		if !m.isWithheld() {
 			w.deliverToSubscriber(sub, &late)
 		}
@@ -241,9 +254,10 @@ func (w *worker) viaStore(sub *route.Sub[*session], p *packet.Publish) bool {
 	return sub.Queues(uint8(p.QoS()), p.Retain(), w.opts.Queue.QoS0)
 }
 
-// stampFor returns the stamp with which a message is stored, or nil. Only forwards need one.
+// stampFor returns the stamp with which a message is stored, or nil. Only forwards need one, and a tracked message
+// has it already.
 func (w *worker) stampFor(m *publication) []byte {
-	if m.entry.Forward && len(m.to.targets) > 0 {
+	if m.entry.Forward && len(m.to.targets) > 0 && m.inbound.Tracking == nil {
 		return w.stampOf(m.from)
 	}
 	return nil
@@ -330,12 +344,17 @@ func (w *worker) deliverCopy(sub *route.Sub[*session], m *publication) bool {
 	stored := sub.Opts&route.Durable != 0 && w.viaStore(sub, m.msg) // the first test saves a call
 	if stored && m.oversized {
 		w.deliverOversized(sub, m)
-		return true
 	}
-	if stored && (!m.bypass || w.b.isHistory(sub.To)) { // the store has counted what the history loses
+	if stored && sub.Opts&route.Forward != 0 && w.b.isHistory(sub.To) { // the store has counted what it loses
+		return false
+	}
+	if stored && (m.oversized || !m.bypass) {
 		return true
 	}
 	ok := w.deliver(sub, m, 0)
+	if !ok {
+		w.b.settleDirect(sub.To, m.msg, outcome.Drop(outcome.Offline, false))
+	}
 	if stored && !ok && !sub.To.ended() && w.mayRead(sub.To, m.msg.Topic(), m.readers) {
 		w.b.recordDrop(sub.To, m.msg, DropDiskFull)
 	}

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/core/event"
@@ -49,6 +50,8 @@ const (
 	DropHook DropReason = event.DropHook
 	// DropWithdrawn: an operator removed the message from the queue.
 	DropWithdrawn DropReason = event.DropWithdrawn
+	// DropRejected: the subscriber answered with a PUBACK or PUBREC that has an error code.
+	DropRejected DropReason = event.DropRejected
 )
 
 // DropReasons returns all reasons.
@@ -66,6 +69,21 @@ func DropReasons() []DropReason {
 func (b *Broker) recordDrop(s *session, m *packet.Publish, why DropReason) {
 	b.countForwardDrop(s, why)
 	b.countDrop(event.Lost, s, m, why, "")
+}
+
+// recordRejection records that the client of s has answered a message with an error code. m is nil if the client has
+// accepted the message before. A forward counts the refusals of its destination itself.
+func (b *Broker) recordRejection(s *session, m *packet.Publish, code packet.Reason) {
+	if m == nil || s.forward {
+		return
+	}
+	b.stats.drops[DropRejected].Add(1)
+	e := dropEvent(event.Lost, s, m, DropRejected)
+	e.Code = code
+	b.emit(e)
+	if s.firstOnConnection(markRejected) {
+		b.logDrop(s, m, DropRejected, "", []any{"code", code.String()})
+	}
 }
 
 // recordOversized records that a session has lost a message because the message is too large for the store.
@@ -115,6 +133,10 @@ func (b *Broker) recordStoreRefusal(from *session, m *packet.Publish, err error)
 			return
 		}
 	}
+	if err == store.ErrLedgerFull {
+		b.recordRefusal(from, m, DropQuota, "outcomes.max_size")
+		return
+	}
 	b.recordRefusal(from, m, DropRefused, "")
 }
 
@@ -152,15 +174,19 @@ func (s *session) firstOnConnection(bit uint32) bool {
 }
 
 func (b *Broker) logDropHourly(m *packet.Publish, why DropReason, blame string, about []any) {
-	last := b.stats.lastLogged[why].Load()
-	now := b.now()
-	if last != 0 && now-last <= int64(time.Hour) {
-		return
-	}
-	if b.stats.lastLogged[why].CompareAndSwap(last, now) {
+	if isDue(&b.stats.lastLogged[why], b.now(), time.Hour) {
 		about = appendBlame(about, why, blame)
 		b.log.Warn("message dropped, further drops are only counted for an hour", describeDrop(about, m, why)...)
 	}
+}
+
+// isDue reports whether more than an interval has passed since it last returned true. It keeps that time in last.
+func isDue(last *atomic.Int64, now int64, interval time.Duration) bool {
+	before := last.Load()
+	if before != 0 && now-before <= int64(interval) {
+		return false
+	}
+	return last.CompareAndSwap(before, now)
 }
 
 func (b *Broker) logDrop(s *session, m *packet.Publish, why DropReason, blame string, about []any) {
@@ -189,7 +215,7 @@ func appendBlame(about []any, why DropReason, blame string) []any {
 // describeDrop appends the attributes of a lost message for the log. m may be nil.
 func describeDrop(about []any, m *packet.Publish, why DropReason) []any {
 	about = append(about, "why", why.String())
-	if why != DropHook { // the hook chooses the code, see its cause
+	if why != DropHook && why != DropRejected { // the hook or the client chooses the code
 		about = append(about, "code", event.CodeOf(why).String())
 	}
 	if m == nil {
@@ -200,29 +226,10 @@ func describeDrop(about []any, m *packet.Publish, why DropReason) []any {
 
 // storeDropped is called by the store for each message that it drops.
 func (b *Broker) storeDropped(clientID string, m *packet.Publish, why store.Reason) {
-	reason := DropQueueFull
-	switch why {
-	case store.Expired:
-		if clientID == "" && m != nil && store.IsPresence(m.Topic()) { // see forgetPresence
-			return
-		}
-		reason = DropExpired
-	case store.RetainedFull:
-		reason = DropRetainFull
-	case store.SessionEnded:
-		reason = DropSessionEnded
-	case store.TooLarge:
-		reason = DropTooLarge
-	case store.DiskFull:
-		reason = DropDiskFull
-	case store.Unreadable:
-		reason = DropUnreadable
-	case store.NoMember:
-		reason = DropNoMember
-	case store.Withdrawn:
-		reason = DropWithdrawn
+	if why == store.Expired && clientID == "" && m != nil && store.IsPresence(m.Topic()) { // see forgetPresence
+		return
 	}
-	b.recordDrop(b.sessionOf(clientID), m, reason)
+	b.recordDrop(b.sessionOf(clientID), m, why.DropReason())
 }
 
 // sessionOf returns the session to which the losses of a client are recorded, or nil.

@@ -117,7 +117,7 @@ func (x *handover) step(w *worker) {
 		some, next := x.stored.SharedDeliveries(func(group uint32) bool { return x.moves(group, 0, false) }, x.next)
 		p := w.b.newPlan()
 		for _, d := range some {
-			x.add(w, &p, d, false, x.fate(d.Group, 0, false))
+			x.add(w, &p, store.Move{Delivery: d, Holder: x.from.ClientID()}, x.fate(d.Group, 0, false))
 		}
 		x.carryOut(w, &p)
 		x.next = next
@@ -159,7 +159,8 @@ func (x *handover) moveSlots(w *worker) {
 	p := w.b.newPlan()
 	for i := range slots {
 		slot := &slots[i]
-		x.add(w, &p, deliveryOf(slot), true, x.fate(slot.Group, slot.QoS, slot.WasSent()))
+		move := store.Move{Delivery: deliveryOf(slot), Taken: true, Holder: s.ClientID(), WasSent: slot.WasSent()}
+		x.add(w, &p, move, x.fate(slot.Group, slot.QoS, slot.WasSent()))
 	}
 	taken := map[key]bool{}
 	for i := range p.moves {
@@ -219,20 +220,22 @@ func (p *plan) keep(f func(*store.Move) bool) {
 	p.members = p.members[:n]
 }
 
-// add chooses the group member that should receive the message d, and appends that move to the plan. If the move is
-// optional (fate is Offered) and no member has room, the message stays where it is. The parameter taken is true if the
-// message has already been fetched from the store.
-func (x *handover) add(w *worker, p *plan, d store.Delivery, taken bool, fate sess.Fate) {
-	move := store.Move{Delivery: d, Taken: taken}
+// add chooses the group member that should receive the message of a move, and appends the move to the plan. If the move
+// is optional (fate is Offered) and no member has room, the message stays where it is.
+func (x *handover) add(w *worker, p *plan, move store.Move, fate sess.Fate) {
+	d := move.Delivery
 	k := picked{}
-	if _, expired := d.Msg.Left(w.now); !expired && !w.b.shape.routesInStore() {
+	move.Why = store.NoMember
+	if _, expired := d.Msg.Left(w.now); expired { // [MQTT-3.3.2-5]
+		move.Why = store.Expired
+	} else if !w.b.shape.routesInStore() {
 		if k.group = x.groupOf(w, &d); k.group != nil {
 			c := choice{group: k.group, msg: d.Msg, readers: w.readCheckFor(d.Msg.Topic()), key: w.random(), planned: p.planned}
 			c.Offered = fate == sess.Offered
 			k.member = w.pick(&c)
 			k.sawFull = c.SawFull
 		}
-		if k.member != nil && k.member.To == x.from && !taken { // it has just come back
+		if k.member != nil && k.member.To == x.from && !move.Taken { // it has just come back
 			return
 		}
 		if k.member == nil && fate == sess.Offered {
@@ -246,6 +249,9 @@ func (x *handover) add(w *worker, p *plan, d store.Delivery, taken bool, fate se
 		k.stored = storesFor(k.group, sub) && d.Msg.QoS() > 0
 		if k.stored {
 			move.To = targetOf(sub, d.Msg, k.group.Tag())
+		}
+		if store.IsTracked(d.Msg) {
+			move.Receiver = sub.To.recipientID()
 		}
 	}
 	p.moves = append(p.moves, move)
@@ -266,7 +272,7 @@ func (x *handover) carryOut(w *worker, p *plan) {
 		for i := range p.moves {
 			move := &p.moves[i]
 			k := &p.members[i]
-			left, expired := move.Msg.Left(w.now)
+			left, _ := move.Msg.Left(w.now)
 			if move.Done {
 				x.moved = true
 				delete(x.room, k.group)
@@ -280,21 +286,28 @@ func (x *handover) carryOut(w *worker, p *plan) {
 				if k.stored && k.member.To.ended() {
 					w.b.handovers.check(x.from)
 				}
-			case k.member == nil && expired: // [MQTT-3.3.2-5]
-				w.b.recordDrop(x.from, move.Msg, DropExpired)
 			case k.member == nil:
-				w.b.recordDrop(x.from, move.Msg, DropNoMember)
+				w.b.recordDrop(x.from, move.Msg, move.Why.DropReason())
 			case arrived:
 				w.b.handovers.recheck(k.member.To, p.changes, k.sawFull)
 			case try < maxChoices:
-				x.add(w, &again, move.Delivery, true, sess.Leaves)
+				x.add(w, &again, retryOf(move), sess.Leaves)
 			default:
-				again.moves = append(again.moves, store.Move{Delivery: move.Delivery, Taken: true})
+				again.moves = append(again.moves, retryOf(move))
 				again.members = append(again.members, picked{})
 			}
 		}
 		p = &again
 	}
+}
+
+// retryOf returns a move without a member, for a message whose member has left.
+func retryOf(failed *store.Move) store.Move {
+	retry := store.Move{Delivery: failed.Delivery, Taken: true, Holder: failed.Holder, Why: store.NoMember, WasSent: failed.WasSent}
+	if failed.Done {
+		retry.Holder = failed.Receiver
+	}
+	return retry
 }
 
 // deliverHandedOn delivers a reassigned message of a shared subscription directly to the newly chosen member k. It is
@@ -312,16 +325,23 @@ func (w *worker) deliverHandedOn(k *picked, m *packet.Publish, expiry uint32) bo
 	return w.deliverWith(k.member.To, &out, &f, math.MaxUint64)
 }
 
-// handOnTaken passes messages of shared subscriptions on to other members, because s will not send them. s is nil if
-// the messages were never queued.
+// handOnTaken passes messages of shared subscriptions on to other members, because s will not send them.
 func (w *worker) handOnTaken(s *session, taken []store.Delivery) {
 	x := &handover{from: s}
 	p := w.b.newPlan()
-	if s != nil {
-		x.readSource(w.b)
-	}
+	x.readSource(w.b)
 	for _, d := range taken {
-		x.add(w, &p, d, true, sess.Leaves)
+		x.add(w, &p, store.Move{Delivery: d, Taken: true, Holder: s.ClientID(), WasSent: d.Flags&qos.Resend != 0}, sess.Leaves)
+	}
+	x.carryOut(w, &p)
+}
+
+// handOnMissed finds other members for messages that were never queued, because their members have just disconnected.
+func (w *worker) handOnMissed(missed []store.Move) {
+	x := new(handover)
+	p := w.b.newPlan()
+	for _, move := range missed {
+		x.add(w, &p, move, sess.Leaves)
 	}
 	x.carryOut(w, &p)
 }

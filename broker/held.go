@@ -2,6 +2,7 @@ package broker
 
 import (
 	"github.com/myelin-mqtt/myelin/internal/core/held"
+	"github.com/myelin-mqtt/myelin/internal/core/qos"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -151,8 +152,7 @@ func (w *worker) sendHeld(s lockedSession, from held.Source) {
 	if from == held.FromStored {
 		d := s.held.PopStored()
 		if _, expired := d.Msg.Left(w.now); expired { // [MQTT-3.3.2-5]
-			s.store.Ack(d.LSN)
-			s.lose(d.Msg, DropExpired)
+			s.drop(0, &qos.Slot{Msg: d.Msg, LSN: d.LSN, Flags: d.Flags | qos.Durable}, DropExpired)
 			return
 		}
 		w.sendStored(s, &d)

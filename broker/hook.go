@@ -13,7 +13,7 @@ import (
 
 // collectHooked applies the hook to a message, and then publishes or refuses it.
 func (c *conn) collectHooked(w *worker, in *incoming, p *packet.Publish, v sess.Verdict) error {
-	m, code, why := w.hook(c.sharedClient(), p)
+	m, code, why := w.hookAndTrack(c.sharedClient(), p)
 	if code.Failed() || (w.opts.Sparkplug && sparkplug.IsBirth(m.Topic())) {
 		if err := c.endRunBefore(w, p, v); err != nil {
 			return err
@@ -26,6 +26,19 @@ func (c *conn) collectHooked(w *worker, in *incoming, p *packet.Publish, v sess.
 		w.retainBirth(c.sharedClient(), m)
 	}
 	return c.collect(w, in, m, w.match(m.Topic()), v)
+}
+
+// hookAndTrack is like hook, and tracks the message if its rule says so. That does not apply to wills.
+func (w *worker) hookAndTrack(from *Client, p *packet.Publish) (_ *packet.Publish, _ packet.Reason, why string) {
+	m, code, why := w.hook(from, p)
+	if code.Failed() {
+		return nil, code, why
+	}
+	m, err := w.b.trackByRule(w.opts, m, from.ID)
+	if err != nil {
+		return nil, packet.TopicNameInvalid, err.Error()
+	}
+	return m, packet.Success, ""
 }
 
 // hookWill applies the hook to a will. It returns the message to publish, or nil if the will is refused.

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/core/outcome"
 	"github.com/myelin-mqtt/myelin/internal/core/pace"
 	"github.com/myelin-mqtt/myelin/internal/core/route"
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
@@ -35,14 +36,23 @@ type Message = packet.Message
 // Publish waits for slow subscribers only if QueueOptions.MinRate is set. If ctx is done while Publish is waiting, the
 // message may still have been published.
 func (b *Broker) Publish(ctx context.Context, m Message) error {
-	return b.publishPaced(ctx, m, func(p *packet.Publish) error { return b.publishAndWait(ctx, store.Inbound{}, p) })
+	return b.publishPaced(ctx, m, false, func(p *packet.Publish) error { return b.publishAndWait(ctx, store.Inbound{}, p) })
 }
 
-// publishPaced checks and encodes a message of the program, and calls publish when the subscribers have room.
-func (b *Broker) publishPaced(ctx context.Context, m Message, publish func(*packet.Publish) error) error {
+// publishPaced checks and encodes a message of the program, and calls publish when the subscribers have room. If track
+// is set, the message is tracked even without a rule.
+func (b *Broker) publishPaced(ctx context.Context, m Message, track bool, publish func(*packet.Publish) error) error {
 	p, err := b.encodeOwn(&m)
 	if err != nil {
 		return err
+	}
+	if track {
+		p, err = b.track(p, "")
+	} else {
+		p, err = b.trackByRule(b.options(), p, "")
+	}
+	if err != nil {
+		return fmt.Errorf("publish to %.1000q: %w", m.Topic, err)
 	}
 	how, err := b.awaitSubscribers(ctx, p, pace.HoldInput)
 	if err != nil {
@@ -58,10 +68,13 @@ func (b *Broker) publishPaced(ctx context.Context, m Message, publish func(*pack
 	return err
 }
 
+var errClosedTopic = &packet.Error{Code: packet.NotAuthorized, Text: "the topic belongs to the broker"}
+
 // encodeOwn checks and encodes a message of the program.
 func (b *Broker) encodeOwn(m *Message) (*packet.Publish, error) {
-	if strings.HasPrefix(m.Topic, ForwardPrefix) || (strings.HasPrefix(m.Topic, store.PresencePrefix) && b.options().SysClients) {
-		return nil, fmt.Errorf("publish to %q: the topic belongs to the broker", m.Topic)
+	isPresence := strings.HasPrefix(m.Topic, store.PresencePrefix) && b.options().SysClients
+	if isPresence || strings.HasPrefix(m.Topic, ForwardPrefix) || strings.HasPrefix(m.Topic, outcome.Prefix) {
+		return nil, fmt.Errorf("publish to %q: %w", m.Topic, errClosedTopic)
 	}
 	if m.Expiry != 0 && !m.HasExpiry {
 		b.expiryWarning.Do(func() {
@@ -112,7 +125,7 @@ func (w *worker) publishOwn(p *packet.Publish, in store.Inbound) publishResult {
 
 // publishKept publishes a message that does not come from a client. p is not copied, and must not be changed
 // afterwards.
-func (w *worker) publishKept(p *packet.Publish, in store.Inbound, c store.Completer) (outcome, error) {
+func (w *worker) publishKept(p *packet.Publish, in store.Inbound, c store.Completer) (distribution, error) {
 	to := w.match(p.Topic())
 	if w.wantsChecked(to.entry) {
 		w.emit(w.checkedEvent(nil, p, to.entry))

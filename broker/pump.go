@@ -102,6 +102,7 @@ func (w *worker) sendSlot(s lockedSession, x *qos.Slot, id uint16) {
 		w.counts.Delayed(x.Msg, s.since, w.nowNano)
 	}
 	f := sendOptions{qos: x.QoS, flags: x.Flags, id: id, subID: x.SubID, subIDs: x.SubIDs, copies: copies{kept: x.Msg}, burst: true}
+	f.lsn = x.LSN
 	if s.stamps && x.QoS > 0 && x.Flags&qos.Durable != 0 {
 		w.sendStamp(s.session, x)
 	}
@@ -181,7 +182,6 @@ func (w *worker) sendStored(s lockedSession, d *store.Delivery) {
 		s.deny(0, &x)
 		return
 	case d.QoS == 0:
-		s.store.Ack(d.LSN)
 		s.sentStoredQoS0 = true
 		w.sendSlot(s, &x, 0)
 		return

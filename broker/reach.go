@@ -14,10 +14,11 @@ import (
 // The message path counts no recipients. To tell an operator who has got a message, this file lists the subscribers
 // just before it publishes the message, and subtracts those that have lost it at once.
 
-func (p forProgram) PublishAndCount(ctx context.Context, m Message) (reach snapshot.Reach, err error) {
+func (p forProgram) PublishAndCount(ctx context.Context, m Message, track bool) (reach snapshot.Reach, err error) {
 	b := p.b
 	t := tally{connected: map[string]bool{}}
-	err = b.publishPaced(ctx, m, func(p *packet.Publish) error {
+	err = b.publishPaced(ctx, m, track, func(p *packet.Publish) error {
+		reach.ID = store.TrackedID(p)
 		result := make(publishResult, 1)
 		receipt := &store.Receipt{Completer: result}
 		if closed := b.withWorker(func(w *worker) { t.publish(w, p, receipt) }); closed != nil {

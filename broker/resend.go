@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/myelin-mqtt/myelin/internal/core/event"
+	"github.com/myelin-mqtt/myelin/internal/core/outcome"
 	"github.com/myelin-mqtt/myelin/internal/core/qos"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -74,10 +75,10 @@ func (w *worker) withhold(s lockedSession, id uint16, x *qos.Slot) {
 		s.deny(id, x)
 		return
 	}
-	s.lose(x.Msg, DropDenied)
+	s.loseSlot(x, x.Msg, DropDenied)
 	s.out.Send.Record(id, false)
 	stored := s.store != nil && x.Flags&qos.Durable != 0
-	recorded := !stored || w.recordPubrec(s.session, id)
+	recorded := !stored || w.recordPubrec(s.session, id, outcome.Drop(DropDenied, true))
 	if !recorded {
 		s.out.Send.Hold(id, qos.Recorded)
 		return
@@ -103,7 +104,7 @@ func (w *worker) giveUp(s lockedSession, why DropReason, selects func(*qos.Slot)
 		if !isLost(x) {
 			continue
 		}
-		s.lose(x.Msg, why)
+		s.loseSlot(x, x.Msg, why)
 		if id != 0 && x.QoS == 2 { // the client may have it, and needs a PUBREL before the identifier is used again
 			released = append(released, id)
 		}

@@ -305,6 +305,9 @@ func (c *conn) sendRetained(w *worker, j *retainedJob, name string) bool {
 	first := s.held.SendsFirst(m, q, j.id, noLSN, w.now)
 	m = cmp.Or(first, m)
 	f := sendOptions{qos: min(q, m.QoS()), flags: qos.Retain, subID: j.id, copies: copies{kept: m}, burst: true}
+	if store.IsTracked(m) {
+		c.b.store.AddDirect(store.TrackedID(m), s.ClientID())
+	}
 	held := first == nil && w.hold(s, m, &f, noLSN)
 	if !held {
 		out := w.prepareWaiting(m)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/core/outcome"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/core/store/storetest"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -195,8 +196,8 @@ func (s *scriptedSession) RecordPublish(lsn uint64, id uint16, c store.Completer
 }
 
 // RecordPubrec implements store.Session.
-func (s *scriptedSession) RecordPubrec(id uint16, c store.Completer, tok uint64) bool {
-	return s.call("received2", c, tok, func() { s.Session.RecordPubrec(id, ignoreResult{}, 0) })
+func (s *scriptedSession) RecordPubrec(id uint16, f outcome.Fate, c store.Completer, tok uint64) bool {
+	return s.call("received2", c, tok, func() { s.Session.RecordPubrec(id, f, ignoreResult{}, 0) })
 }
 
 // RecordPubrel implements store.Session.

@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"github.com/myelin-mqtt/myelin/internal/core/outcome"
+	"github.com/myelin-mqtt/myelin/internal/core/qos"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/topic"
@@ -24,8 +26,10 @@ type lockNotes struct {
 
 // lostMessage is a message that was dropped while the lock of its session was held.
 type lostMessage struct {
-	m   *packet.Publish
-	why DropReason
+	m            *packet.Publish
+	why          DropReason
+	direct       bool // it has bypassed the store
+	possiblySent bool
 }
 
 // lock locks a session. A worker locks only one session at a time.
@@ -34,9 +38,19 @@ func (w *worker) lock(s *session) lockedSession {
 	return lockedSession{s, &w.lockNotes}
 }
 
-// lose records a dropped message, which unlock reports.
+// lose records the drop of a direct message that has not been sent.
 func (s lockedSession) lose(m *packet.Publish, why DropReason) {
-	s.notes.lost = append(s.notes.lost, lostMessage{m, why})
+	s.note(lostMessage{m: m, why: why, direct: true})
+}
+
+// loseSlot records the drop of m, the message of x. If it came from the store, the caller sees to its removal there.
+func (s lockedSession) loseSlot(x *qos.Slot, m *packet.Publish, why DropReason) {
+	s.note(lostMessage{m: m, why: why, direct: x.Flags&qos.Durable == 0, possiblySent: x.WasSent()})
+}
+
+// note records a dropped message, which unlock reports.
+func (s lockedSession) note(l lostMessage) {
+	s.notes.lost = append(s.notes.lost, l)
 	s.notes.unsettled = true
 }
 
@@ -57,6 +71,9 @@ func (b *Broker) settleNotes(s *session, notes *lockNotes) {
 	}
 	for _, l := range notes.lost {
 		b.recordDrop(s, l.m, l.why)
+		if l.direct {
+			b.settleDirect(s, l.m, outcome.Drop(l.why, l.possiblySent))
+		}
 		b.confirmDropped(s, l.m, s.wanted(l.why))
 	}
 	clear(notes.lost)

@@ -189,7 +189,7 @@ func (w *worker) pickMember(g *route.Group[*session], m *publication) {
 // deliverToMembers delivers a message to the chosen members that do not get it from the store, and reports whether any
 // group has taken it.
 func (w *worker) deliverToMembers(m *publication) (matched bool) {
-	var missed []store.Delivery
+	var missed []store.Move
 	for _, k := range m.to.picked {
 		if k.member == nil {
 			w.b.recordDrop(nil, m.msg, DropNoMember)
@@ -207,12 +207,13 @@ func (w *worker) deliverToMembers(m *publication) (matched bool) {
 		if taken {
 			w.b.handovers.recheck(k.member.To, k.changes, k.sawFull)
 		} else { // it has just disconnected
-			missed = append(missed, store.Delivery{Msg: w.keep(m.msg, &m.copies), LSN: noLSN, Group: k.group.Tag()})
+			d := store.Delivery{Msg: w.keep(m.msg, &m.copies), LSN: noLSN, Group: k.group.Tag()}
+			missed = append(missed, store.Move{Delivery: d, Taken: true, Holder: k.member.To.ClientID()})
 		}
 		matched = true
 	}
 	if missed != nil {
-		w.handOnTaken(nil, missed)
+		w.handOnMissed(missed)
 	}
 	return matched
 }

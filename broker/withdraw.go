@@ -3,9 +3,9 @@ package broker
 import (
 	"bytes"
 	"context"
+	"maps"
 	"math"
 	"slices"
-	"sync"
 
 	"github.com/myelin-mqtt/myelin/internal/core/qos"
 	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
@@ -49,24 +49,8 @@ func (b *Broker) positionBase() uint64 {
 
 func (p forProgram) Withdraw(ctx context.Context, clientID string, selection snapshot.Selection) (snapshot.Withdrawal, error) {
 	b := p.b
-	b.apiCalls.RLock()
-	defer b.apiCalls.RUnlock()
-	if b.isClosed() {
-		return snapshot.Withdrawal{}, ErrClosed
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	var watcher sync.WaitGroup
-	watcher.Go(func() { // a shutdown must not wait for a full disk or a long search
-		select {
-		case <-b.closed:
-			cancel()
-		case <-ctx.Done():
-		}
-	})
 	x := withdrawal{b: b, clientID: clientID, selection: selection, base: b.positionBase()}
-	err := x.run(ctx)
-	cancel()
-	watcher.Wait()
+	err := b.whileOpen(ctx, x.unretainAndRun)
 	if !selection.DryRun && x.Count+x.Underway > 0 {
 		b.log.Info("messages withdrawn", "client", clientID, "count", x.Count, "underway", x.Underway)
 	}
@@ -80,6 +64,50 @@ type withdrawal struct {
 	clientID  string
 	selection snapshot.Selection
 	base      uint64 // see positionBase
+
+	inspected int                        // stored messages that were selected
+	retained  map[string]*packet.Publish // the retained copies of selected messages, by topic
+}
+
+// unretainAndRun deletes the retained copies first, if that is wanted. The client could otherwise get one after its
+// queue was searched.
+func (x *withdrawal) unretainAndRun(ctx context.Context) error {
+	if x.selection.Unretain && !x.selection.DryRun {
+		trial := *x
+		trial.selection.DryRun = true
+		if err := trial.run(ctx); err != nil {
+			return err
+		}
+		if len(trial.retained) > 0 {
+			if _, err := x.b.store.Unretain(ctx, slices.Collect(maps.Values(trial.retained))); err != nil {
+				return err
+			}
+		}
+		x.retained = trial.retained
+	}
+	err := x.run(ctx)
+	x.Retained = slices.Sorted(maps.Keys(x.retained))
+	return err
+}
+
+// noteRetained notes the retained copy of a selected message, if it has one. m may be nil.
+func (x *withdrawal) noteRetained(m *packet.Publish) {
+	if m == nil || !m.Retain() {
+		return
+	}
+	name := string(m.Topic())
+	current := x.b.store.RetainedMessage(name)
+	if current == nil || !bytes.Equal(current.Payload(), m.Payload()) {
+		return
+	}
+	isLater := current.At > m.At+1 || store.TrackedID(current) != store.TrackedID(m) // nodes round times differently
+	if isLater {
+		return
+	}
+	if x.retained == nil {
+		x.retained = map[string]*packet.Publish{}
+	}
+	x.retained[name] = current
 }
 
 func (x *withdrawal) run(ctx context.Context) error {
@@ -111,27 +139,42 @@ func (x *withdrawal) run(ctx context.Context) error {
 
 // withdrawFromMemory handles the queue of a session that is not stored. Its messages have no position.
 func (x *withdrawal) withdrawFromMemory(from *session) {
-	w := x.b.borrow()
-	defer x.b.giveBack(w)
-	s := w.lock(from)
-	defer w.unlock(s)
-	if s.liveState == nil || !x.selection.HasPosition(0) {
+	if !x.selection.HasPosition(0) {
 		return
 	}
-	s.out.Send.DropQueued(func(slot *qos.Slot) bool {
-		if slot.Flags&qos.Durable != 0 || !x.selection.HasTopic(string(slot.Msg.Topic())) {
+	x.b.withdrawQueued(from, func(slot *qos.Slot) (drop bool) {
+		if !x.selection.HasTopic(string(slot.Msg.Topic())) {
 			return false
 		}
 		x.Count++
 		x.Bytes += store.MessageSize(slot.Msg)
 		x.Messages = x.appendListed(x.Messages, 0, slot.Msg)
-		if x.selection.DryRun {
+		x.noteRetained(slot.Msg)
+		return !x.selection.DryRun
+	})
+}
+
+// withdrawQueued calls visit for each direct message that waits in the memory of a session, and drops the message if
+// visit says so.
+func (b *Broker) withdrawQueued(from *session, visit func(*qos.Slot) (drop bool)) {
+	w := b.borrow()
+	defer b.giveBack(w)
+	s := w.lock(from)
+	defer w.unlock(s)
+	if s.liveState == nil {
+		return
+	}
+	s.out.Send.DropQueued(func(slot *qos.Slot) bool {
+		if slot.Flags&qos.Durable != 0 {
 			return false
 		}
-		s.lose(slot.Msg, DropWithdrawn)
-		return true
+		drop := visit(slot)
+		if drop {
+			s.lose(slot.Msg, DropWithdrawn)
+		}
+		return drop
 	})
-	x.b.memoryQueues.update(from)
+	b.memoryQueues.update(from)
 	s.updateLoad()
 }
 
@@ -166,13 +209,15 @@ func (x *withdrawal) selects(w store.Waiting, read store.ReadMessage) bool {
 		return false
 	}
 	var m *packet.Publish
-	if x.selection.Filter != "" || len(x.Messages) < snapshot.MaxListed {
+	if x.selection.Filter != "" || x.selection.Unretain || x.inspected < snapshot.MaxInspected {
 		m = read()
 	}
 	if x.selection.Filter != "" && (m == nil || !x.selection.HasTopic(string(m.Topic()))) {
 		return false
 	}
+	x.inspected++
 	x.Messages = x.appendListed(x.Messages, position, m)
+	x.noteRetained(m)
 	return true
 }
 
@@ -236,6 +281,7 @@ func (x *withdrawal) noteWindow(s *session) {
 func (x *withdrawal) noteUnderway(position uint64, m *packet.Publish) {
 	if m != nil && x.selection.HasPosition(position) && x.selection.HasTopic(string(m.Topic())) {
 		x.Underway++
+		x.noteRetained(m)
 		x.UnderwayMessages = x.appendListed(x.UnderwayMessages, position, m)
 	}
 }

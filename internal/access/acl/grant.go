@@ -62,7 +62,8 @@ func ParseGrantWithRoles(from string, text []byte, roles []string) (any, error) 
 // Superuser returns the rules of a client that may use every topic, also those that begin with $. No filter can say
 // that, so a session stores only a part of these rules, with the name of the policy.
 func Superuser() *Policy {
-	p, _ := ParseGrant(superuserName, []byte(`[{"name": "superuser", "allow": "both", "topics": ["#", "$SYS/#"]}]`)) // it is valid
+	const rules = `[{"name": "superuser", "allow": "both", "topics": ["#", "$SYS/#", "$outcomes/#"]}]`
+	p, _ := ParseGrant(superuserName, []byte(rules)) // it is valid
 	p.rules[0].coversAll = true
 	return p
 }

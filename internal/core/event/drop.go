@@ -5,7 +5,7 @@ import "github.com/myelin-mqtt/myelin/packet"
 // DropReason is why a message was dropped.
 type DropReason uint8
 
-// The reasons, which package broker documents. DropReasons is their number.
+// The reasons, which package broker documents. Outcomes store their numbers. DropReasons is their number.
 const (
 	DropQueueFull DropReason = iota
 	DropSlow
@@ -23,12 +23,13 @@ const (
 	DropOverload
 	DropHook
 	DropWithdrawn
+	DropRejected
 	DropReasons
 )
 
 var dropNames = [DropReasons]string{"queue full", "slow consumer", "expired", "too large", "denied", "retained full",
 	"no member", "session ended", "refused", "unreadable", "slow subscriber", "disk full", "over quota", "overload", "hook",
-	"withdrawn"}
+	"withdrawn", "rejected"}
 
 // CodeOf returns the MQTT reason code that best describes d.
 func CodeOf(d DropReason) packet.Reason {

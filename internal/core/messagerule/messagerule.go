@@ -1,5 +1,5 @@
-// Package messagerule implements the setting `messages`, which gives the messages of some topics a default expiry, or
-// user properties that name their sender.
+// Package messagerule implements the setting `messages`, which gives the messages of some topics a default expiry or
+// user properties that name their sender, or tracks them.
 package messagerule
 
 import (
@@ -22,6 +22,7 @@ const (
 type Rule struct {
 	Topics []string `key:"topics"`
 	Stamp  bool     `key:"stamp"`
+	Track  bool     `key:"track"`
 	Expire uint32   `key:"expire,seconds" range:"1s..4294967295s"` // 0: none
 }
 
@@ -36,7 +37,7 @@ func (l List) Find(name string) *Rule {
 		if !r.matches(name) {
 			continue
 		}
-		if !r.Stamp && r.Expire == 0 {
+		if !r.Stamp && !r.Track && r.Expire == 0 {
 			return nil
 		}
 		return r

@@ -128,7 +128,7 @@ func (l *Ledger) Begin(h Head, rowsFollow bool) {
 func (l *Ledger) Add(id ID, client string, c Copy) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	r := l.openRow(l.findComplete(id), client)
+	r := l.openRow(l.find(id), client, false)
 	if r != nil {
 		l.addCopy(r, c)
 	}
@@ -140,7 +140,7 @@ func (l *Ledger) Add(id ID, client string, c Copy) bool {
 func (l *Ledger) Miss(id ID, client string, f Fate) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if r := l.openRow(l.findComplete(id), client); r != nil {
+	if r := l.openRow(l.find(id), client, false); r != nil {
 		l.record(r, f)
 	}
 }
@@ -166,6 +166,15 @@ func (l *Ledger) SettleDirect(id ID, client string, f Fate) bool {
 		l.record(r, f)
 	}
 	return r != nil
+}
+
+// Release removes a direct copy that has only kept a row open until the real copies were added.
+func (l *Ledger) Release(id ID, client string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if r := l.takeDirect(id, client); r != nil {
+		l.decided = append(l.decided, r)
+	}
 }
 
 // SettleSession records one fate for all direct deliveries to a session.
@@ -198,13 +207,11 @@ func (l *Ledger) Move(id ID, from, to Holder, possiblySent bool) bool {
 	} else {
 		source = l.takeDirect(id, from.Client)
 	}
-	m := l.findComplete(id)
 	if source != nil {
 		possiblySent = possiblySent || source.fate.Uncertain
 		l.decided = append(l.decided, source)
-		m = source.of
 	}
-	r := l.openRow(m, to.Client)
+	r := l.openRow(l.find(id), to.Client, source != nil)
 	if r == nil {
 		return false
 	}
@@ -301,14 +308,6 @@ func (l *Ledger) find(id ID) *message {
 	return nil
 }
 
-// findComplete returns a message if it has all its rows, or nil.
-func (l *Ledger) findComplete(id ID) *message {
-	if m := l.find(id); m != nil && m.isComplete() {
-		return m
-	}
-	return nil
-}
-
 func (l *Ledger) insertMessage(h Head) *message {
 	m := &message{Head: h}
 	i, _ := l.search(h.ID)
@@ -318,16 +317,16 @@ func (l *Ledger) insertMessage(h Head) *message {
 }
 
 // openRow returns the row of a client, and creates it if necessary. It returns nil if m is nil, if the client is no
-// recipient, or if its row is decided for good.
-func (l *Ledger) openRow(m *message, client string) *row {
+// recipient, or if its row is decided for good. A message that has lost rows to Prune gets a new one only for a move.
+func (l *Ledger) openRow(m *message, client string, isMove bool) *row {
 	if m == nil || !l.o.IsRecipient(client) {
 		return nil
 	}
 	r := l.rows[rowKey{m, client}]
 	switch {
-	case r == nil:
+	case r == nil && (isMove || m.isComplete()):
 		return l.insertRow(m, client)
-	case r.stage != open || r.fate.isAnswer():
+	case r == nil || r.stage != open || r.fate.isAnswer():
 		return nil
 	}
 	return r

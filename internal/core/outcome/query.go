@@ -207,20 +207,24 @@ func (w *Withdrawal) Add(other Withdrawal) {
 // may have been sent all the same. A row that has only direct copies is not counted.
 func (w *Withdrawal) CountRow(r OpenRow, withdrawn func(Copy) (ok, possiblySent bool)) {
 	stored := slices.DeleteFunc(slices.Clone(r.Copies), Copy.IsDirect)
+	stays := false
 	uncertain := false
 	for _, c := range stored {
 		ok, possiblySent := withdrawn(c)
 		if !ok {
-			w.Underway++
-			return
+			stays = true
 		}
 		uncertain = uncertain || possiblySent
 	}
-	if len(stored) > 0 {
+	switch {
+	case len(stored) == 0:
+	case stays:
+		w.Underway++
+	case uncertain:
 		w.Count++
-	}
-	if uncertain {
 		w.Uncertain++
+	default:
+		w.Count++
 	}
 }
 

@@ -1,9 +1,24 @@
 package outcome
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
 
 // A closed row is published, stays for queries, and is finally pruned. One broker chooses the rows for each step, and
 // names them in a call of its store, so the ledgers of a cluster need not have their rows in the same order.
+
+// Limits bound a ledger. A field that is 0 has its default.
+type Limits struct {
+	Keep    time.Duration // how long a closed row stays
+	MaxSize int64         // see Usage
+}
+
+// The defaults of Limits.
+const (
+	DefaultKeep    = 7 * 24 * time.Hour
+	DefaultMaxSize = 64 << 20
+)
 
 // The memory of a head and of a row, apart from their texts.
 const (

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 
+	"github.com/myelin-mqtt/myelin/internal/core/outcome"
 	"github.com/myelin-mqtt/myelin/internal/core/ownclient"
 	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -23,8 +24,19 @@ type Operator interface {
 	Unsubscribe(ctx context.Context, clientID, filter string) error
 
 	// PublishAndCount is like the public Publish, and counts the clients that get the message. It leaves out Myelin's
-	// own clients.
-	PublishAndCount(ctx context.Context, m packet.Message) (reach snapshot.Reach, err error)
+	// own clients. If track is set, the message is tracked even without a rule.
+	PublishAndCount(ctx context.Context, m packet.Message, track bool) (reach snapshot.Reach, err error)
+
+	// Outcomes returns the ledger, once it has the rows of all messages that were accepted before the call. It must not
+	// be changed or kept.
+	Outcomes(ctx context.Context) (*outcome.Ledger, error)
+
+	// OutcomeUsage returns how full the ledger is, and its limits.
+	OutcomeUsage() (outcome.Usage, outcome.Limits)
+
+	// WithdrawTracked deletes the retained copies of the selected messages, and drops them from all queues. When it
+	// returns without an error, the change is durable. A dry run only counts.
+	WithdrawTracked(ctx context.Context, s outcome.Selection, dryRun bool) (outcome.Withdrawal, error)
 
 	// Withdraw drops the selected messages that wait for a client at the time of the call, and keeps the session. When
 	// it returns without an error, the change is durable.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 	"github.com/myelin-mqtt/myelin/internal/core/messagerule"
+	"github.com/myelin-mqtt/myelin/internal/core/outcome"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
@@ -37,8 +38,10 @@ type Options struct {
 	// UseCatalog receives the catalog of the store, or nil if the store has none. broker.New calls it once, before
 	// recovering sessions and before using the Authenticator or the Authorizer. An error makes broker.New fail.
 	UseCatalog func(store.Catalog) error
-	// Messages gives the messages of some topics a stamp or an expiry. A reload replaces the list.
+	// Messages gives the messages of some topics a stamp or an expiry, or tracks them. A reload replaces the list.
 	Messages messagerule.List
+	// Outcomes limits the ledger of tracked messages.
+	Outcomes outcome.Limits
 }
 
 // OptionsOf returns the privileged options within a *broker.Options.

@@ -177,6 +177,12 @@ func (s *In) Wait(t packet.Type, id uint16) {
 	s.acks.q = append(s.acks.q, waiting{Ack: Ack{Type: t, ID: id}})
 }
 
+// WaitUnmatched is like Wait for a message without subscribers, whose acknowledgement says so if the commit succeeds.
+func (s *In) WaitUnmatched(t packet.Type, id uint16) {
+	s.Wait(t, id)
+	s.acks.q[len(s.acks.q)-1].Code = packet.NoMatchingSubscribers
+}
+
 // PendingCommit returns the token of the commit that a QoS 2 duplicate has to wait for. ok is false if the original
 // message has been committed.
 func (s *In) PendingCommit(id uint16) (tok uint64, ok bool) {
@@ -225,7 +231,9 @@ func (s *In) Commit(tok uint64, code packet.Reason) {
 	q := a.waiting()
 	if tok >= a.first && tok-a.first < uint64(len(q)) && q[tok-a.first].commitOf == 0 {
 		w := &q[tok-a.first]
-		w.Code = code
+		if code != packet.Success {
+			w.Code = code
+		}
 		w.done = true
 	}
 	for i := 0; a.dependent > 0 && i < len(q); i++ {

@@ -3,6 +3,7 @@ package snapshot
 import (
 	"slices"
 
+	"github.com/myelin-mqtt/myelin/internal/core/outcome"
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
@@ -12,6 +13,7 @@ type Selection struct {
 	Positions []uint64 // see Waiting; empty: any position
 	Through   uint64   // the highest position; 0: no limit
 	DryRun    bool     // the messages stay in the queue
+	Unretain  bool     // also delete the retained copies of the selected messages
 }
 
 // HasPosition reports whether the selection allows a position, which is 0 for a message that has none.
@@ -28,6 +30,9 @@ func (s *Selection) HasTopic(name string) bool { return s.Filter == "" || topic.
 // MaxListed is how many messages a list of a Withdrawal holds at most.
 const MaxListed = 100
 
+// MaxInspected bounds how many messages a Withdrawal reads only to find their retained copies.
+const MaxInspected = 10_000
+
 // Withdrawal says what has become of the messages of a Selection.
 type Withdrawal struct {
 	Count     int
@@ -40,10 +45,15 @@ type Withdrawal struct {
 	// Underway counts the selected messages that stay because they were already on their way to the client.
 	Underway         int
 	UnderwayMessages []Waiting
+
+	// Retained has the topics on which a selected message is retained, or was until Selection.Unretain deleted it.
+	// Without that option, only the first MaxInspected stored messages are looked up.
+	Retained []string
 }
 
 // Reach counts the clients that get a published message.
 type Reach struct {
-	Sent   int // connected clients
-	Queued int // offline clients
+	Sent   int        // connected clients
+	Queued int        // offline clients
+	ID     outcome.ID // zero unless the message is tracked
 }

@@ -26,8 +26,7 @@ func (ledgerFullError) Is(target error) bool { return target == ErrQuota }
 // ErrCannotTrack means that a cluster still has a format without a ledger.
 var ErrCannotTrack = errors.New("messages cannot be tracked until all nodes of the cluster have been upgraded")
 
-// Tracker is the part of an Engine that keeps the outcomes of tracked messages. A method with a context blocks until
-// its change is durable.
+// Tracker is the part of an Engine that keeps the outcomes of tracked messages. A method with a context may block.
 type Tracker interface {
 	// Ledger returns the ledger, for queries. A cluster may replace it.
 	Ledger() *outcome.Ledger
@@ -41,11 +40,12 @@ type Tracker interface {
 	AddDirect(id outcome.ID, clientID string)
 	// SettleDirect records the fate of a direct delivery.
 	SettleDirect(id outcome.ID, clientID string, f outcome.Fate)
-	// MarkPublished and Prune call the methods of the same names of the ledger.
+	// MarkPublished and Prune call the methods of the same names of the ledger. A crash may undo them.
 	MarkPublished(ctx context.Context, keys []outcome.Key) error
 	Prune(ctx context.Context, g outcome.Garbage) error
 	// WithdrawTracked drops the copies of the given messages that Session.Next has not returned, and reports each as
-	// Withdrawn. It counts the rows that have stored copies. A dry run only counts.
+	// Withdrawn. It counts the rows that have stored copies, and returns when the change is durable. A dry run only
+	// counts.
 	WithdrawTracked(ctx context.Context, ids []outcome.ID, dryRun bool) (outcome.Withdrawal, error)
 }
 
@@ -81,6 +81,21 @@ func (t *Tracking) Begin(l *outcome.Ledger) {
 	}
 	if t.NoMember {
 		l.Miss(t.Head.ID, "", outcome.Drop(event.DropNoMember, false))
+	}
+}
+
+// MoveRow applies the move of a tracked message to a single broker's ledger. from is the copy in the old queue, if
+// there is one. The Receiver gets a direct copy, which the store releases if it queues the message.
+func (x *Move) MoveRow(l *outcome.Ledger, from outcome.Copy) {
+	id := TrackedID(x.Msg)
+	if x.Receiver != "" {
+		l.Move(id, outcome.Holder{Client: x.Holder, Copy: from}, outcome.Holder{Client: x.Receiver}, x.WasSent)
+		return
+	}
+	fate := x.Why.Fate(x.WasSent)
+	wasStored := l.Settle(from, fate)
+	if !wasStored {
+		l.SettleDirect(id, x.Holder, fate)
 	}
 }
 

@@ -1,6 +1,6 @@
 # Keep a month of messages and connections, for the charts in the web UI and `myelin ctl message list`.
 history:
-  topics: ["#", "$SYS/clients/#"]
+  topics: ["#", "$SYS/clients/#", "$outcomes/#"]
   except:
     - myelin-probe/#
     # Images and large lists would crowd out sensor readings and wear out an SD card.

@@ -2,16 +2,11 @@ package api
 
 import (
 	"context"
-	"encoding/base64"
 	"fmt"
-	"math"
-	"strconv"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
-	"github.com/myelin-mqtt/myelin/internal/core/privileged"
-	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
@@ -196,51 +191,6 @@ func clearRetainedAsOf(ctx context.Context, s *Server, in *clearIn, asOf time.Ti
 		}
 		after = topics[clearBatch-1]
 	}
-}
-
-type publishIn struct {
-	Topic         string `json:"topic" use:"argreq" doc:"Topic name."`
-	Payload       string `json:"payload,omitempty" use:"arg" doc:"The payload as text."`
-	Base64        string `json:"payload_base64,omitempty" doc:"The payload in base64, if it is not text."`
-	QoS           int    `json:"qos,omitempty" doc:"Quality of service: 0, 1 or 2."`
-	Retain        bool   `json:"retain,omitempty" doc:"Retain the message."`
-	Expiry        int64  `json:"expiry,omitempty" doc:"Message expiry interval in seconds. 0: none."`
-	ContentType   string `json:"content_type,omitempty" doc:"Content type."`
-	ResponseTopic string `json:"response_topic,omitempty" doc:"Response topic."`
-}
-
-// Published says how many clients get a message. Myelin's own clients, such as sinks and probes, do not count.
-type Published struct {
-	Done   bool `json:"done"`
-	Sent   int  `json:"sent" doc:"Connected clients that get the message. They may not have acknowledged it yet."`
-	Queued int  `json:"queued" doc:"Offline clients for which the message was queued."`
-}
-
-func publish(ctx context.Context, s *Server, in *publishIn) (Published, error) {
-	m := broker.Message{
-		Topic: in.Topic, Payload: []byte(in.Payload), Retain: in.Retain, ContentType: in.ContentType, ResponseTopic: in.ResponseTopic,
-	}
-	if in.Base64 != "" {
-		if in.Payload != "" {
-			return Published{}, BadRequest("payload and payload_base64 are mutually exclusive", "use only one")
-		}
-		b, err := base64.StdEncoding.DecodeString(in.Base64)
-		if err != nil {
-			return Published{}, BadRequest("payload_base64: "+err.Error(), "")
-		}
-		m.Payload = b
-	}
-	if in.QoS < 0 || in.QoS > 2 {
-		return Published{}, BadRequest("qos: "+strconv.Itoa(in.QoS)+" is not 0, 1 or 2", "")
-	}
-	if in.Expiry < 0 || in.Expiry > math.MaxUint32 {
-		return Published{}, BadRequest("expiry: out of range", "write 0 to 4294967295 seconds")
-	}
-	m.QoS = packet.QoS(in.QoS)
-	m.Expiry = uint32(in.Expiry)
-	m.HasExpiry = in.Expiry > 0
-	reach, err := privileged.Of(s.o.Broker).PublishAndCount(ctx, m)
-	return Published{Done: true, Sent: reach.Sent, Queued: reach.Queued}, err
 }
 
 // FilterHint is the hint for an invalid topic filter.

@@ -18,10 +18,11 @@ import (
 
 type withdrawIn struct {
 	clientIn
-	Topic    string `query:"topic" doc:"Only messages whose topic matches this filter."`
-	Position string `query:"position" doc:"Only the messages at these positions, separated by commas. A dry run lists them."`
-	Through  int64  `query:"through" doc:"Only messages up to this position. With the value from a dry run, later messages stay."`
-	DryRun   bool   `query:"dry_run" doc:"Only show what would be removed."`
+	Topic          string `query:"topic" doc:"Only messages whose topic matches this filter."`
+	Position       string `query:"position" doc:"Only the messages at these positions, separated by commas. A dry run lists them."`
+	Through        int64  `query:"through" doc:"Only messages up to this position. With the value from a dry run, later messages stay."`
+	DeleteRetained bool   `query:"delete_retained" doc:"Also delete the retained copies of these messages, for all subscribers. They get no empty message."`
+	DryRun         bool   `query:"dry_run" doc:"Only show what would be removed."`
 }
 
 // Withdrawn is what was removed from a queue, or, in a dry run, what would be removed.
@@ -35,6 +36,10 @@ type Withdrawn struct {
 
 	Underway         int              `json:"underway" doc:"Selected messages that were already on their way. They stay until the client acknowledges them."`
 	UnderwayMessages []WaitingMessage `json:"underway_messages" doc:"The first 100 of those."`
+
+	Retained       int      `json:"retained" doc:"Selected messages that are also retained, so that the client gets them whenever it subscribes. Without delete_retained, only the first 10,000 messages are checked."`
+	RetainedTopics []string `json:"retained_topics" doc:"The first 100 of their topics."`
+	DeleteRetained bool     `json:"delete_retained" doc:"Those retained copies were deleted, or would be."`
 }
 
 // WaitingMessage is a message that a client has yet to receive or to acknowledge.
@@ -64,12 +69,14 @@ func withdraw(ctx context.Context, s *Server, in *withdrawIn) (Withdrawn, error)
 	return Withdrawn{
 		Count: w.Count, Bytes: w.Bytes, DryRun: in.DryRun, Through: int64(w.Through), Uncertain: w.Uncertain,
 		Messages: waitingMessages(w.Messages), Underway: w.Underway, UnderwayMessages: waitingMessages(w.UnderwayMessages),
+		Retained: len(w.Retained), RetainedTopics: append([]string{}, w.Retained[:min(len(w.Retained), snapshot.MaxListed)]...),
+		DeleteRetained: in.DeleteRetained,
 	}, err
 }
 
 func (in *withdrawIn) selection() (snapshot.Selection, error) {
 	const hint = "a dry run lists the messages with their positions"
-	selection := snapshot.Selection{Filter: in.Topic, Through: uint64(in.Through), DryRun: in.DryRun}
+	selection := snapshot.Selection{Filter: in.Topic, Through: uint64(in.Through), DryRun: in.DryRun, Unretain: in.DeleteRetained}
 	if in.Through < 0 {
 		return selection, BadRequest(fmt.Sprintf("through: %d is not a position", in.Through), hint)
 	}
@@ -126,7 +133,31 @@ func (w Withdrawn) Text() string {
 		fmt.Fprintf(&text, "\n%s already on the way, and cannot be withdrawn:\n", phrase.Plural(w.Underway, "message is", "messages are"))
 		writeWaiting(&text, w.UnderwayMessages, w.Underway)
 	}
+	w.writeRetained(&text)
 	return text.String()
+}
+
+// writeRetained names the retained copies, and says whether they stay.
+func (w Withdrawn) writeRetained(text *strings.Builder) {
+	copies := phrase.Plural(w.Retained, "retained copy", "retained copies")
+	switch {
+	case w.Retained == 0:
+		return
+	case !w.DeleteRetained && w.DryRun:
+		fmt.Fprintf(text, "\nThe client would still get %s when it subscribes. To delete them, add --delete-retained:\n", copies)
+	case !w.DeleteRetained:
+		fmt.Fprintf(text, "\nThe client still gets %s when it subscribes. See `myelin ctl retained remove`:\n", copies)
+	case w.DryRun:
+		fmt.Fprintf(text, "\nWould delete %s:\n", copies)
+	default:
+		fmt.Fprintf(text, "\nDeleted %s:\n", copies)
+	}
+	for _, name := range w.RetainedTopics {
+		fmt.Fprintln(text, phrase.Printable(name))
+	}
+	if more := w.Retained - len(w.RetainedTopics); more > 0 {
+		fmt.Fprintf(text, "and %d more\n", more)
+	}
 }
 
 // writeWaiting writes a table with the first of total messages.

@@ -13,6 +13,7 @@ package config
 
 import (
 	"reflect"
+	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/access/auth"
@@ -52,6 +53,7 @@ type Config struct {
 	Log            Log            `section:"log"`
 	Broker         broker.Options `zero:"default"` // limits, queue and more, including the quotas of users and listeners
 	Retain         Retain         `section:"retain" reload:"restart"`
+	Outcomes       Outcomes       `section:"outcomes" reload:"restart"`
 	Quotas         broker.Quota   `section:"quotas"` // unless the listener or the user overrides them
 	HTTP           HTTP           `section:"http" reload:"restart"`
 
@@ -84,6 +86,16 @@ type Retain struct {
 	// Whether messages can be retained. `false`: MQTT 5 clients that publish a retained message are disconnected
 	// (reason code 0x9A); messages from older clients are delivered but not retained.
 	Enabled bool `key:"enabled" default:"true"`
+}
+
+// Outcomes limits the record of what became of tracked messages.
+type Outcomes struct {
+	// How long the outcome of a tracked message can be looked up after it has become final.
+	Keep time.Duration `key:"keep" default:"168h" range:"1m..8760h"`
+	// Memory for the outcomes, at about 250 bytes for each recipient and each message. At the limit, the oldest
+	// outcomes are deleted. If too many recipients still wait, new tracked messages are refused (MQTT 5: reason code
+	// 0x97). The default shrinks if `limits.memory` is below 512 MiB.
+	MaxSize int64 `key:"max_size,bytes" default:"64MiB" range:"64KiB..1024GiB"`
 }
 
 // Listener is one place where clients connect.

@@ -13,6 +13,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/setting"
 	"github.com/myelin-mqtt/myelin/internal/base/yamlfile"
 	"github.com/myelin-mqtt/myelin/internal/core/messagerule"
+	"github.com/myelin-mqtt/myelin/internal/core/outcome"
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
@@ -62,6 +63,9 @@ func (r *messagesReader) readList(n *yaml.Node) {
 		for _, filter := range rule.Topics {
 			r.checkFilter(yamlfile.At(item, "topics"), filter)
 		}
+		if rule.Track && slices.ContainsFunc(rule.Topics, func(f string) bool { return strings.HasPrefix(f, outcome.Prefix) }) {
+			r.fault(item, "outcomes cannot be tracked themselves", "write the topics of the commands, without "+outcome.Prefix)
+		}
 		r.rules = append(r.rules, rule)
 		r.filters = append(r.filters, rule.Topics...)
 	}
@@ -77,8 +81,8 @@ func (r *messagesReader) readEntry(item *yaml.Node) (rule messagerule.Rule) {
 	case len(r.faults) > before: // a key may be misspelled, which is reported
 	case len(rule.Topics) == 0:
 		r.fault(item, "an entry without `topics`", "add topic filters, such as `topics: [\"commands/#\"]`")
-	case rule.Expire == 0 && !yamlfile.Has(item, "stamp"):
-		r.fault(item, "an entry without `stamp` or `expire`", "add one; `stamp: false` exempts the topics from later entries")
+	case rule.Expire == 0 && !yamlfile.Has(item, "stamp") && !yamlfile.Has(item, "track"):
+		r.fault(item, "an entry without `stamp`, `track` or `expire`", "add one; `stamp: false` exempts the topics from later entries")
 	}
 	return rule
 }
@@ -98,6 +102,6 @@ func (r *messagesReader) checkFilter(at *yaml.Node, filter string) {
 		r.fault(at, quoted+" refers to topics reserved for the broker", try)
 	case earlier >= 0:
 		r.fault(at, quoted+" has no effect, because an earlier entry has "+fault.Quote(r.filters[earlier]),
-			"only the first matching entry applies: put the narrower entry first, or write `stamp` and `expire` in one entry")
+			"only the first matching entry applies: put the narrower entry first, or write all settings in one entry")
 	}
 }

@@ -3,6 +3,7 @@ package daemon
 import (
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/core/messagerule"
+	"github.com/myelin-mqtt/myelin/internal/core/outcome"
 	"github.com/myelin-mqtt/myelin/internal/core/privileged"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 )
@@ -11,6 +12,7 @@ import (
 func options(c config.Config) broker.Options {
 	o := c.Broker
 	privileged.OptionsOf(&o).Messages = config.Of[messagerule.List](c)
+	privileged.OptionsOf(&o).Outcomes = outcome.Limits(c.Outcomes)
 	o.DataDir = c.Data
 	o.Durability = c.Durability
 	o.RefuseEmptyClientID = !c.AllowEmptyClientID

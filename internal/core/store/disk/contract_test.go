@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/myelin-mqtt/myelin/internal/core/outcome"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/core/store/storetest"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -81,7 +82,7 @@ func TestHandshakePoints(t *testing.T) {
 	check("Next", "inbound [], waits: a")
 	must(t, func(c store.Completer) (bool, error) { return to.RecordPublish(buf[0].LSN, 3, c, 0), nil })
 	check("PUBLISH to the subscriber", "inbound [], 3 in flight: a")
-	must(t, func(c store.Completer) (bool, error) { return to.RecordPubrec(3, c, 0), nil })
+	must(t, func(c store.Completer) (bool, error) { return to.RecordPubrec(3, acknowledged, c, 0), nil })
 	check("PUBREL to the subscriber", "inbound [], 3 in flight, recorded")
 	to.Ack(buf[0].LSN)
 	flush(t, e)
@@ -183,3 +184,5 @@ func TestSessionNumbers(t *testing.T) {
 		t.Errorf("%d messages of earlier sessions wait", n)
 	}
 }
+
+var acknowledged = outcome.Fate{State: outcome.Acknowledged}

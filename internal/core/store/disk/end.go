@@ -11,11 +11,12 @@ import (
 // ending collects the queued messages of an ended session, so that they can be reported or passed on after the lock is
 // released.
 type ending struct {
-	q      *queue
-	shared []store.Delivery
-	lost   []*packet.Publish
-	unread int              // counts the lost messages that are not in memory
-	disk   *pebble.Snapshot // a snapshot with the shared messages that are not in memory, or nil
+	q       *queue
+	handsOn bool // the broker gets the messages of shared subscriptions, and HandOn moves their rows
+	shared  []store.Delivery
+	lost    []*packet.Publish
+	unread  int              // counts the lost messages that are not in memory
+	disk    *pebble.Snapshot // a snapshot with the shared messages that are not in memory, or nil
 }
 
 // end discards the session. The caller holds mu and requests a commit.
@@ -39,6 +40,9 @@ func (q *queue) end(l *ending) {
 					e.users.Add(1)
 				}
 			}
+			if r.flags&store.Shared == 0 || !l.handsOn {
+				q.settle(r.lsn, store.SessionEnded.Fate(q.possiblySent(r.lsn)))
+			}
 			e.targetDone(&r)
 		}
 		q.recount(q.footprint(), footprint{})
@@ -49,6 +53,7 @@ func (q *queue) end(l *ending) {
 		q.keep(nil)
 		for _, x := range q.w.handedOut[q.w.begin:] {
 			if !x.done {
+				q.settle(x.lsn, store.SessionEnded.Fate(true))
 				e.targetDone(&x.ref)
 			}
 		}
@@ -104,7 +109,11 @@ func (l *ending) reportDrops() (shared []store.Delivery) {
 		}
 		if d.Msg != nil {
 			shared = append(shared, d)
+			continue
 		}
+		e.mu.Lock()
+		l.q.settle(d.LSN, store.Unreadable.Fate(true))
+		e.mu.Unlock()
 	}
 	if l.disk != nil {
 		defer e.users.Done()

@@ -93,10 +93,17 @@ func (e *Engine) HandOn(from store.Session, moves []store.Move) {
 	}
 	if q, ok := from.(*queue); ok {
 		q.give(moves, queued)
+	} else {
+		e.moveRows(nil, moves)
 	}
 	for i := range moves {
-		if x := &moves[i]; x.Done && x.To.To != nil {
-			e.queueOne(x.Msg, x.To, session.Irreplaceable)
+		x := &moves[i]
+		if !x.Done || x.To.To == nil {
+			continue
+		}
+		e.queueOne(x.Msg, x.To, session.Irreplaceable)
+		if store.IsTracked(x.Msg) {
+			e.ledger.Release(store.TrackedID(x.Msg), x.Receiver)
 		}
 	}
 }
@@ -114,6 +121,7 @@ func (q *queue) give(moves []store.Move, queued map[uint64]*store.Move) {
 			}
 		}
 	}
+	q.e.moveRows(q, moves)
 	for i := range moves {
 		x := &moves[i]
 		if !x.Done {

@@ -98,15 +98,40 @@ func (e *Engine) Withdraw(ctx context.Context, clientID string, positions []uint
 		q.lose(r.lsn, store.Withdrawn)
 		dropped = append(dropped, q.waitingOf(r))
 	})
+	return dropped, e.commitAndUnlock(ctx)
+}
+
+// Unretain implements store.Withdrawer.
+func (e *Engine) Unretain(ctx context.Context, messages []*packet.Publish) (deleted int, err error) {
+	e.mu.Lock()
+	if err := e.writeError(); err != nil {
+		e.mu.Unlock()
+		return 0, err
+	}
+	for _, m := range messages {
+		if e.RetainedMessage(string(m.Topic())) == m {
+			e.unretain(m.Topic())
+			deleted++
+		}
+	}
+	return deleted, e.commitAndUnlock(ctx)
+}
+
+// commitAndUnlock requests a commit, releases mu, and waits for the result.
+func (e *Engine) commitAndUnlock(ctx context.Context) error {
+	if e.closing { // there may be no goroutine left to report the result
+		e.unlock()
+		return ErrClosed
+	}
 	committed := make(commitResult, 1)
 	e.requestCommit(committed, 0)
 	e.unlock()
 	select {
-	case err = <-committed:
+	case err := <-committed:
+		return err
 	case <-ctx.Done():
-		err = ctx.Err()
+		return ctx.Err()
 	}
-	return dropped, err
 }
 
 // commitResult receives the result of one commit.

@@ -8,9 +8,11 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 	"unique"
 
 	"github.com/myelin-mqtt/myelin/internal/base/budget"
+	"github.com/myelin-mqtt/myelin/internal/core/outcome"
 	"github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -35,6 +37,10 @@ type Options struct {
 	// OnDrop is called for every message that is dropped because of a limit, because it expired or because its session
 	// ended. clientID is "" for a retained message. OnDrop must not block and must not call the engine. It may be nil.
 	OnDrop func(clientID string, m *packet.Publish, why store.Reason)
+	// OnOutcomes is called when the ledger has new outcomes to publish. The rules for OnDrop apply to it too.
+	OnOutcomes func()
+	// Wall returns the time for outcomes. nil means time.Now.
+	Wall func() time.Time
 }
 
 // Engine is a store.Engine in memory.
@@ -45,6 +51,9 @@ type Engine struct {
 
 	retainedMu sync.Mutex // serializes changes of RetainedMessages
 	store.RetainedMessages
+
+	ledgerMu sync.Mutex // serializes changes of ledger
+	ledger   *outcome.Ledger
 
 	mu       sync.Mutex // guards sessions
 	sessions map[string]*queue
@@ -71,7 +80,14 @@ func Open(o Options) *Engine {
 	if o.Now == nil {
 		o.Now = func() uint32 { return 0 }
 	}
+	if o.OnOutcomes == nil {
+		o.OnOutcomes = func() {}
+	}
+	if o.Wall == nil {
+		o.Wall = time.Now
+	}
 	e := &Engine{o: o, burstMemory: o.Memory.OrMachine(), sessions: map[string]*queue{}}
+	e.ledger = e.newLedger()
 	e.LimitRetained(o.MaxRetained, o.MaxRetainedBytes)
 	return e
 }
@@ -84,6 +100,9 @@ func (e *Engine) Publish(m *packet.Publish, to []store.Target, in store.Inbound,
 		if slices.ContainsFunc(to, func(t store.Target) bool { return t.Flags&store.Shared != 0 && t.To.(*queue).left }) {
 			return true, store.ErrMemberEnded
 		}
+	}
+	if t := in.Tracking; t != nil && !t.Fits(e.ledger, to, func(s store.Session) string { return s.(*queue).id }) {
+		return true, store.ErrLedgerFull
 	}
 	var o session.Offer
 	if len(to) > 0 {
@@ -100,6 +119,10 @@ func (e *Engine) Publish(m *packet.Publish, to []store.Target, in store.Inbound,
 		if fits := e.retain(m); !fits && in.Kind(m) == session.Refusable {
 			err = store.ErrNotRetained
 		}
+	}
+	if t := in.Tracking; t != nil {
+		e.beginTracked(t, to)
+		defer e.releaseRows(t.Head.ID, to)
 	}
 	for i := range to {
 		to[i].To.(*queue).put(m, &to[i], o)
@@ -134,10 +157,28 @@ func (e *Engine) HandOn(from store.Session, moves []store.Move) {
 		q.unlock()
 	}
 	for i := range moves {
-		if x := &moves[i]; x.Done && x.To.To != nil {
-			q := x.To.To.(*queue)
-			q.put(x.Msg, &x.To, q.offer(x.Msg, session.Irreplaceable))
+		if x := &moves[i]; x.Done {
+			e.finishMove(from, x)
 		}
+	}
+}
+
+// finishMove gives a message that has left its queue to the new member, together with its row.
+func (e *Engine) finishMove(from store.Session, x *store.Move) {
+	isTracked := store.IsTracked(x.Msg)
+	if isTracked {
+		e.changeLedger(func() { x.MoveRow(e.ledger, outcome.Copy{Position: x.LSN}) })
+		if from != nil {
+			from.Ack(x.LSN) // its row has gone, so the queue only forgets it
+		}
+	}
+	q, ok := x.To.To.(*queue)
+	if !ok {
+		return
+	}
+	q.put(x.Msg, &x.To, q.offer(x.Msg, session.Irreplaceable))
+	if isTracked {
+		e.releaseRows(store.TrackedID(x.Msg), []store.Target{x.To})
 	}
 }
 
@@ -185,17 +226,22 @@ func (e *Engine) retain(m *packet.Publish) (fits bool) {
 
 // ExpireRetained implements store.Engine.
 func (e *Engine) ExpireRetained(m *packet.Publish) {
-	topic := string(m.Topic())
-	e.retainedMu.Lock()
-	current := e.RetainedMessage(topic) == m
-	if current {
-		e.RemoveRetained(topic)
-	}
-	e.retainedMu.Unlock()
-	if current {
+	wasCurrent := e.unretain(m)
+	if wasCurrent {
 		e.expired.Add(1)
 		e.o.OnDrop("", m, store.Expired)
 	}
+}
+
+// unretain removes a retained message, and reports whether it was still the current one of its topic.
+func (e *Engine) unretain(m *packet.Publish) bool {
+	topic := string(m.Topic())
+	e.retainedMu.Lock()
+	defer e.retainedMu.Unlock()
+	if e.RetainedMessage(topic) != m {
+		return false
+	}
+	return e.RemoveRetained(topic)
 }
 
 // Claim implements store.Engine.
@@ -218,7 +264,7 @@ func (e *Engine) Claim(r store.ClaimRequest, s store.Sink) {
 		q.Identify(r.Connection)
 	}
 	if discarded != nil {
-		discarded.End(nil, 0)
+		discarded.end(false)
 	}
 	switch {
 	case q == nil:

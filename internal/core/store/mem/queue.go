@@ -16,8 +16,9 @@ type queue struct {
 	e  *Engine
 	id string
 
-	tail atomic.Uint64 // see Tail
-	left bool          // see Leave; guarded by Engine.ending
+	tail  atomic.Uint64                     // see Tail
+	taken atomic.Pointer[map[uint64]uint16] // see takenMessages; nil if it would be empty; the map is guarded by mu
+	left  bool                              // see Leave; guarded by Engine.ending
 
 	mu         sync.Mutex // guards the fields below
 	sink       store.Sink // the connection of the session, or nil
@@ -74,7 +75,10 @@ func (q *queue) unlock() {
 func (q *queue) Fill() (messages, bytes int) { return q.n(), q.bytes }
 
 // DropOldest implements session.Queue. The caller holds the lock.
-func (q *queue) DropOldest() { q.lost = append(q.lost, loss{q.pop().Msg, store.QueueFull}) }
+func (q *queue) DropOldest() {
+	d := q.pop()
+	q.lose(&d, store.QueueFull)
+}
 
 // DropExpired implements session.Queue. The caller holds the lock.
 func (q *queue) DropExpired() {
@@ -84,7 +88,7 @@ func (q *queue) DropExpired() {
 	}
 	q.remove(func(d *store.Delivery) (gone, last bool) {
 		if gone = q.earliest.Sift(session.Deadline(d.Msg), now); gone {
-			q.lost = append(q.lost, loss{d.Msg, store.Expired})
+			q.lose(d, store.Expired)
 		}
 		return gone, false
 	})
@@ -195,12 +199,18 @@ func (q *queue) putAndUnlock(m *packet.Publish, t *store.Target, o session.Offer
 	case q.ended:
 	case !q.limits().Admit(q, o):
 		q.lost = append(q.lost, loss{m, store.QueueFull})
+		if store.IsTracked(m) {
+			q.missRow(m)
+		}
 	default:
 		lsn := q.e.lsn.Add(1)
 		deadline := session.Deadline(m)
 		q.items = append(q.items, store.Delivery{
 			Msg: m, SubIDs: t.SubIDs, LSN: lsn, SubID: t.SubID, Group: t.Group, ID: q.nextID(t.QoS), QoS: t.QoS, Flags: t.Flags,
 		})
+		if store.IsTracked(m) {
+			q.openRow(m, lsn)
+		}
 		q.tail.Store(lsn + 1)
 		q.count(+1, m)
 		q.earliest.Add(deadline)
@@ -308,8 +318,11 @@ func (q *queue) Next(buf []store.Delivery, now uint32) (n int, more bool) {
 	for n < len(buf) && q.n() > 0 {
 		d := q.pop()
 		if _, over := d.Msg.Left(now); over { // [MQTT-3.3.2-5]
-			q.lost = append(q.lost, loss{d.Msg, store.Expired})
+			q.lose(&d, store.Expired)
 			continue
+		}
+		if store.IsTracked(d.Msg) {
+			q.noteTaken(d.LSN)
 		}
 		buf[n] = d
 		n++
@@ -355,6 +368,11 @@ func (q *queue) Leave() {
 
 // End implements store.Session.
 func (q *queue) End(store.Completer, uint64) (shared []store.Delivery, done bool) {
+	return q.end(true), true
+}
+
+// end discards the session. If handsOn is set, it returns the messages of shared subscriptions instead of dropping them.
+func (q *queue) end(handsOn bool) (shared []store.Delivery) {
 	q.e.mu.Lock()
 	if q.e.sessions[q.id] == q {
 		delete(q.e.sessions, q.id)
@@ -365,15 +383,19 @@ func (q *queue) End(store.Completer, uint64) (shared []store.Delivery, done bool
 	q.ended = true
 	q.sink = nil
 	for q.n() > 0 {
-		if d := q.pop(); d.Flags&store.Shared != 0 {
+		if d := q.pop(); d.Flags&store.Shared != 0 && handsOn {
 			shared = append(shared, d)
 		} else {
-			q.lost = append(q.lost, loss{d.Msg, store.SessionEnded})
+			q.lose(&d, store.SessionEnded)
 		}
 	}
+	for lsn := range q.takenMessages() {
+		q.e.settle(lsn, store.SessionEnded.Fate(true))
+	}
+	q.taken.Store(nil)
 	q.items = nil
 	q.unlock()
-	return shared, true
+	return shared
 }
 
 // SharedDeliveries implements store.Session.
@@ -416,17 +438,8 @@ func (q *queue) RetainedQueued(store.Sub) {}
 // Unsubscribe implements store.Session.
 func (q *queue) Unsubscribe([]string, store.Completer, uint64) bool { return true }
 
-// Ack implements store.Session.
-func (q *queue) Ack(...uint64) {}
-
-// RecordPublish implements store.Session.
-func (q *queue) RecordPublish(uint64, uint16, store.Completer, uint64) bool { return true }
-
 // RecordUnacknowledged implements store.Session.
 func (q *queue) RecordUnacknowledged(uint64, uint16, uint16) {}
-
-// RecordPubrec implements store.Session.
-func (q *queue) RecordPubrec(uint16, store.Completer, uint64) bool { return true }
 
 // RecordPubrel implements store.Session.
 func (q *queue) RecordPubrel(uint16, store.Completer, uint64) bool { return true }

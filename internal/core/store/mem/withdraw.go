@@ -54,17 +54,33 @@ func (e *Engine) Withdraw(_ context.Context, clientID string, positions []uint64
 	if q == nil || len(positions) == 0 {
 		return nil, nil
 	}
+	return q.withdraw(positions), nil
+}
+
+// withdraw drops the waiting messages at the given positions, of which there is at least one.
+func (q *queue) withdraw(positions []uint64) (dropped []store.Waiting) {
 	q.mu.Lock()
 	defer q.unlock()
 	q.remove(func(d *store.Delivery) (gone, last bool) {
 		gone = store.HasPosition(positions, d.LSN)
 		if gone {
 			dropped = append(dropped, waitingOf(d))
-			q.lost = append(q.lost, loss{d.Msg, store.Withdrawn})
+			q.lose(d, store.Withdrawn)
 		}
 		return gone, d.LSN >= positions[len(positions)-1]
 	})
-	return dropped, nil
+	return dropped
+}
+
+// Unretain implements store.Withdrawer.
+func (e *Engine) Unretain(_ context.Context, messages []*packet.Publish) (deleted int, err error) {
+	for _, m := range messages {
+		wasCurrent := e.unretain(m)
+		if wasCurrent {
+			deleted++
+		}
+	}
+	return deleted, nil
 }
 
 // queueOf returns the session of a client, or nil.

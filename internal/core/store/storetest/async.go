@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/myelin-mqtt/myelin/internal/core/outcome"
 	"github.com/myelin-mqtt/myelin/internal/core/route"
 	"github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
@@ -15,7 +16,8 @@ import (
 
 // Engine delays the completions of another engine. See Async.
 type Engine struct {
-	inner store.Engine
+	store.Tracker // of inner
+	inner         store.Engine
 
 	mu     sync.Mutex // guards the fields below
 	wake   sync.Cond
@@ -32,7 +34,7 @@ type Engine struct {
 // Another goroutine delivers them in a random order, which depends on seed and on the scheduling. Close delivers
 // everything that is still pending.
 func Async(inner store.Engine, seed uint64) *Engine {
-	e := &Engine{inner: inner, rng: rand.New(rand.NewPCG(seed, 1)), over: make(chan struct{})}
+	e := &Engine{Tracker: inner, inner: inner, rng: rand.New(rand.NewPCG(seed, 1)), over: make(chan struct{})}
 	e.wake.L = &e.mu
 	go e.run()
 	return e
@@ -275,8 +277,8 @@ func (h *handle) RecordUnacknowledged(lsn uint64, id, rank uint16) {
 }
 
 // RecordPubrec implements store.Session.
-func (h *handle) RecordPubrec(id uint16, c store.Completer, tok uint64) (done bool) {
-	return h.call(c, tok, func(c store.Completer) bool { return h.inner.RecordPubrec(id, c, tok) })
+func (h *handle) RecordPubrec(id uint16, f outcome.Fate, c store.Completer, tok uint64) (done bool) {
+	return h.call(c, tok, func(c store.Completer) bool { return h.inner.RecordPubrec(id, f, c, tok) })
 }
 
 // RecordPubrel implements store.Session.
@@ -296,6 +298,9 @@ func (h *handle) QueueRetained(name string, t store.Target) bool {
 
 // Ack implements store.Session.
 func (h *handle) Ack(lsn ...uint64) { h.inner.Ack(lsn...) }
+
+// Settle implements store.Session.
+func (h *handle) Settle(lsn uint64, f outcome.Fate) { h.inner.Settle(lsn, f) }
 
 // Detach implements store.Session.
 func (h *handle) Detach(expiry uint32, armed bool, c store.Completer, tok uint64) (done bool) {

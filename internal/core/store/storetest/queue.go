@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/myelin-mqtt/myelin/internal/core/outcome"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -451,7 +452,7 @@ func testHandshakes(k *kit) {
 			if err := await(k, "the completion of RecordPublish", sent.c); err != nil {
 				k.Error(err)
 			}
-			return a.s.RecordPubrec(1, c, c.tok)
+			return a.s.RecordPubrec(1, outcome.Answer(packet.Success), c, c.tok)
 		},
 	} {
 		c := k.call()

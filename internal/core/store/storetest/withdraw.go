@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
 )
 
 // Waiting implements store.Withdrawer.
@@ -18,6 +19,11 @@ func (e *Engine) Waiting(clientID string, limit int) iter.Seq2[store.Waiting, st
 // Withdraw implements store.Withdrawer.
 func (e *Engine) Withdraw(ctx context.Context, clientID string, positions []uint64) ([]store.Waiting, error) {
 	return e.inner.Withdraw(ctx, clientID, positions)
+}
+
+// Unretain implements store.Withdrawer.
+func (e *Engine) Unretain(ctx context.Context, messages []*packet.Publish) (int, error) {
+	return e.inner.Unretain(ctx, messages)
 }
 
 // waiting returns the topics and the positions of the messages that wait for a client.

@@ -1,0 +1,102 @@
+package broker
+
+import (
+	"context"
+	"slices"
+
+	"github.com/myelin-mqtt/myelin/internal/core/outcome"
+	"github.com/myelin-mqtt/myelin/internal/core/qos"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// The ledger knows where the copies of a tracked message wait, so they can be withdrawn from all queues at once.
+
+func (p forProgram) WithdrawTracked(ctx context.Context, s outcome.Selection, dryRun bool) (w outcome.Withdrawal, err error) {
+	b := p.b
+	err = b.whileOpen(ctx, func(ctx context.Context) error {
+		w, err = b.withdrawTracked(ctx, s, dryRun)
+		return err
+	})
+	if !dryRun && w != (outcome.Withdrawal{}) {
+		b.log.Info("tracked messages withdrawn", "count", w.Count, "underway", w.Underway, "retained", w.Retained)
+	}
+	return w, err
+}
+
+// withdrawTracked deletes the retained copies first. A client could otherwise get one after its queue was searched.
+func (b *Broker) withdrawTracked(ctx context.Context, s outcome.Selection, dryRun bool) (w outcome.Withdrawal, err error) {
+	if err := b.store.SyncLedger(ctx); err != nil {
+		return w, err
+	}
+	ids, retained := b.store.Ledger().Withdrawable(s)
+	w.Retained = len(retained)
+	if !dryRun && len(retained) > 0 {
+		w.Retained, err = b.store.Unretain(ctx, b.retainedCopies(retained))
+	}
+	if err != nil || len(ids) == 0 {
+		return w, err
+	}
+	direct := b.directRows(ids)
+	stored, err := b.store.WithdrawTracked(ctx, ids, dryRun)
+	w.Add(stored)
+	if err != nil {
+		return w, err
+	}
+	for clientID, rows := range direct {
+		w.Add(b.withdrawDirect(clientID, rows, dryRun))
+	}
+	return w, b.store.SyncLedger(ctx)
+}
+
+// retainedCopies returns those of the tracked messages that are retained.
+func (b *Broker) retainedCopies(heads []outcome.Head) (all []*packet.Publish) {
+	for _, h := range heads {
+		if m := b.store.RetainedMessage(h.Topic); store.TrackedID(m) == h.ID {
+			all = append(all, m)
+		}
+	}
+	return all
+}
+
+// directRows returns the rows that have direct copies, by client and message.
+func (b *Broker) directRows(ids []outcome.ID) map[string]map[outcome.ID]outcome.OpenRow {
+	byClient := map[string]map[outcome.ID]outcome.OpenRow{}
+	for _, id := range ids {
+		for _, r := range b.store.Ledger().OpenRows(id) {
+			if !slices.ContainsFunc(r.Copies, outcome.Copy.IsDirect) {
+				continue
+			}
+			if byClient[r.Client] == nil {
+				byClient[r.Client] = map[outcome.ID]outcome.OpenRow{}
+			}
+			byClient[r.Client][id] = r
+		}
+	}
+	return byClient
+}
+
+// withdrawDirect drops the direct copies that wait in the memory of a session. It counts only the rows that have no
+// stored copy, because the store has counted the others.
+func (b *Broker) withdrawDirect(clientID string, rows map[outcome.ID]outcome.OpenRow, dryRun bool) (w outcome.Withdrawal) {
+	found := map[outcome.ID]int{}
+	if s := b.registry.lookup(clientID); s != nil {
+		b.withdrawQueued(s, func(x *qos.Slot) (drop bool) {
+			id := store.TrackedID(x.Msg)
+			_, selected := rows[id]
+			found[id]++
+			return selected && !dryRun
+		})
+	}
+	for id, r := range rows {
+		isStored := func(c outcome.Copy) bool { return !c.IsDirect() }
+		switch {
+		case slices.ContainsFunc(r.Copies, isStored):
+		case found[id] == len(r.Copies):
+			w.Count++
+		default:
+			w.Underway++
+		}
+	}
+	return w
+}
