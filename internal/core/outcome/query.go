@@ -180,6 +180,13 @@ func (l *Ledger) OpenRows(id ID) (all []OpenRow) {
 	return all
 }
 
+// Knows reports whether the ledger has a message.
+func (l *Ledger) Knows(id ID) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.find(id) != nil
+}
+
 // Has reports whether a row waits for a stored copy.
 func (l *Ledger) Has(c Copy) bool {
 	l.mu.Lock()

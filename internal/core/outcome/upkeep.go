@@ -20,7 +20,8 @@ const (
 	DefaultMaxSize = 64 << 20
 )
 
-// The memory of a head and of a row, apart from their texts.
+// The memory of a head and of a row, apart from their texts. They decide which messages a cluster refuses, so a change
+// needs a new cluster format.
 const (
 	headCost = 224
 	rowCost  = 240
@@ -30,7 +31,10 @@ func (h *Head) cost() int64 {
 	return int64(headCost + len(h.Topic) + len(h.Sender) + len(h.Correlation))
 }
 
-func (r *row) cost() int64 { return int64(rowCost + len(r.client)) }
+func (r *row) cost() int64 { return RowCost(r.client) }
+
+// RowCost returns the bytes that the row of a client adds to a ledger.
+func RowCost(client string) int64 { return int64(rowCost + len(client)) }
 
 // pin counts a row that cannot be pruned if sign is 1, and stops counting it if sign is -1. The caller holds mu.
 func (l *Ledger) pin(r *row, sign int32) {
