@@ -53,10 +53,12 @@ func endsWithin(ctx context.Context, d time.Duration) bool {
 // compareDigests returns an error unless all members have the same digest at a position.
 func compareDigests(members []Member, position uint64) error {
 	var hashes, found, missing []string
+	stray := 0
 	for _, m := range members {
 		switch {
 		case m.Digest.Position == position:
 			hashes = append(hashes, m.Digest.Hash)
+			stray = max(stray, m.StrayCopies)
 			found = append(found, m.Name+" has "+m.Digest.Hash)
 		case m.State == Unreachable:
 			missing = append(missing, "node "+m.Name+" cannot be reached")
@@ -69,6 +71,8 @@ func compareDigests(members []Member, position uint64) error {
 	switch hashes = slices.Compact(hashes); {
 	case len(hashes) > 1:
 		return fmt.Errorf("%w: %s", ErrDiverged, all)
+	case stray > 0:
+		return fmt.Errorf("the outcomes of tracked messages do not match the queues in %d places: %s", stray, all)
 	case len(missing) > 0 && len(found) > 1:
 		return fmt.Errorf("%s, so the others agree", all)
 	case len(missing) > 0:

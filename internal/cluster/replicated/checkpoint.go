@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/myelin-mqtt/myelin/internal/core/outcome"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/topic"
 )
@@ -18,6 +19,8 @@ const (
 	keyGroup        = 'g' // + filter
 	keyMessage      = 'm' // + serial
 	keyBroadcast    = 'n' // + serial of its message
+	keyLedger       = 'o' // + the key of a record of outcome.Ledger
+	keyTracked      = 'p' // + serial of a tracked message
 	keyRetained     = 'r' // + topic
 	keySession      = 's' // + number
 	keySubscription = 'u' // + number of the session + filter
@@ -47,6 +50,7 @@ type unsaved struct {
 	bytes            int64 // size of the new messages that are still needed
 	sessions         []*session
 	broadcasts       []uint64 // by the serials of their messages
+	tracked          []uint64 // the serials of tracked messages that are new or gone
 	others           int      // counts subscriptions, and saved messages that are not needed any more
 	wills            []*dueWill
 	groups, retained map[string]struct{}
@@ -159,6 +163,7 @@ func (st *state) checkpoint(write func(key, value []byte), stored func(*message)
 	for key, part := range st.unsaved.parts {
 		write([]byte(key), part)
 	}
+	st.saveOutcomes(write)
 	st.markSaved()
 }
 
@@ -213,6 +218,10 @@ func (c *codec) head(st *state) {
 	}
 	if st.hasBurstCapacity() {
 		c.bursts(st)
+	}
+	if c.more(st.tracksMessages()) {
+		number(c, &st.promised)
+		number(c, &st.lastWall)
 	}
 }
 
@@ -400,6 +409,17 @@ func (l *loader) row(key, value []byte) error {
 			b.topic = b.message.topic()
 			l.broadcasts = append(l.broadcasts, b)
 		}
+	case keyLedger:
+		if l.ledger.Load(key[1:], value) != nil {
+			return store.ErrDamaged
+		}
+		return nil
+	case keyTracked:
+		if len(value) != len(outcome.ID{}) {
+			return store.ErrDamaged
+		}
+		put(&l.tracked, id, outcome.ID(value))
+		return nil
 	case keyRetained:
 		m := l.readReference(c)
 		if m == nil || m.publish == nil {
@@ -487,6 +507,7 @@ func (l *loader) readPage(c *codec, s *session) {
 
 func (l *loader) finish() *state {
 	l.retainedIndex.LimitRetained(l.rules.MaxRetained, l.rules.MaxRetainedBytes)
+	l.ledger.Loaded()
 	l.markSaved()
 	return l.state
 }

@@ -230,6 +230,9 @@ func (h *handle) resume() (_ *store.State, unread []fetched) {
 				unread = append(unread, fetched{entry: o.LSN, of: f.message})
 			}
 			put(&h.awaitPubrec, f.id, o.LSN)
+			if h.state.isTracked(f.message) {
+				h.hasTracked.Store(true)
+			}
 		}
 	}
 	return x, unread

@@ -80,6 +80,9 @@ type Engine struct {
 	unchecked  []unchecked      // messages whose access check waits for Recover
 	afterWills []*claim         // claims that wait for the due will of their client
 
+	strayCopies       int  // see Status
+	publishesOutcomes bool // after the last block
+
 	joined       atomic.Bool   // the node has applied its first block, and so everything that happened before its start
 	format       atomic.Uint32 // the format that the node may write; it changes under mu
 	firstJoin    chan struct{}
@@ -136,7 +139,7 @@ func Open(ctx context.Context, net Network, o Options) (*Engine, error) {
 	if err == nil {
 		err = errors.Join(net.Handle("copy", e.serveCopy), net.Handle("forward", e.receive), net.Handle("full", e.serveFull),
 			net.Handle("barrier", e.serveBarrier), net.Handle("disconnect", e.serveDisconnect), net.Handle("format", serveFormat),
-			net.Handle(hashKind, e.serveHash), net.Handle("tight", e.serveTight))
+			net.Handle(hashKind, e.serveHash), net.Handle("tight", e.serveTight), net.Handle(withdrawKind, e.serveWithdraw))
 	}
 	if err != nil {
 		return nil, errors.Join(err, e.Close(ctx))
@@ -237,7 +240,12 @@ func (e *Engine) Publish(m *packet.Publish, _ []store.Target, from store.Inbound
 	if from.Replaces != nil {
 		return e.replace(from.Replaces, m, c, tok)
 	}
-	r := record{kind: kindPublish, msg: m, id: from.ID}
+	if from.Tracking != nil {
+		if err := e.checkTracked(); err != nil {
+			return true, err
+		}
+	}
+	r := record{kind: kindPublish, msg: m, id: from.ID, tracking: from.Tracking, isOutcome: from.Outcome && e.CanTrack()}
 	r.forbidden = e.forbidden(m, func(st *state) []*session { return st.toCheck(m) })
 	if h, ok := from.From.(*handle); ok {
 		r.epoch = h.epoch

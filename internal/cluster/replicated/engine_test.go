@@ -18,6 +18,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/myelin-mqtt/myelin/internal/base/budget"
+	"github.com/myelin-mqtt/myelin/internal/core/outcome"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/test/simulated"
@@ -377,7 +378,7 @@ func TestQoS2StateSurvivesItsNode(t *testing.T) {
 		s.Next(d[:], 0)
 		s.RecordPublish(d[0].LSN, 1, nil, 0)
 		s.RecordPublish(d[1].LSN, 2, nil, 0)
-		s.RecordPubrec(1, nil, 0)
+		s.RecordPubrec(1, outcome.Answer(0), nil, 0)
 		s.RecordPubrel(7, nil, 0)
 		synctest.Wait()
 		c.crash()

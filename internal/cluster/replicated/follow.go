@@ -130,6 +130,9 @@ func (e *Engine) apply(position uint64, encoded []byte) error {
 		c.propose(claimPolitely)
 	}
 	e.unsavedBytes += len(encoded) + st.work*16 // a queue entry counts as 16 bytes
+	if st.effects.audit {
+		e.auditLedger(st)
+	}
 	if st.effects.audit || st.format != formatBefore || e.checkpointDue(st, now) {
 		e.save(st.effects.audit)
 	}
@@ -142,7 +145,7 @@ func (e *Engine) apply(position uint64, encoded []byte) error {
 
 // checkpointDue reports whether enough time has passed, or enough has changed, for the next checkpoint.
 func (e *Engine) checkpointDue(st *state, now int64) bool {
-	changes := st.unsaved.changes()
+	changes := st.unsaved.changes() + st.ledger.Unsaved()
 	manyChanges := changes >= checkpointChanges || (changes >= checkpointSteps && st.isBehind())
 	if now-e.savedAt >= checkpointPeriod || manyChanges {
 		return true
@@ -208,6 +211,9 @@ func (e *Engine) applyLocking(position uint64, sum uint32, h header, records []b
 		if err == nil {
 			st.noteResult(waiters[0].completer, r)
 		}
+		if err == nil && r.onlyHistories {
+			err = store.ErrUnmatched
+		}
 		waiters[0].err = err
 		waiters = waiters[1:]
 	})
@@ -231,6 +237,7 @@ func (e *Engine) applyLocking(position uint64, sum uint32, h header, records []b
 	if len(st.wills.inOrder)+len(e.afterWills) > 0 {
 		signal(e.willsDue)
 	}
+	e.noteOutcomes(st)
 	e.nextDeadline.Store(next)
 	e.writer.crowded.Store(len(st.broadcasts) >= manyBroadcasts)
 	e.writer.rivals.Store(st.otherSendersOfParts())
@@ -260,6 +267,9 @@ func (e *Engine) report(node string, x *effects) {
 		h.sink.Ready()
 	}
 	e.reportLosses(x)
+	if x.outcomes && e.o.Outcomes != nil {
+		e.o.Outcomes()
+	}
 	e.delivered.advance(e.state.Load().position)
 	for _, name := range x.failed {
 		e.o.Logger.Warn("a node is silent, and its clients count as disconnected", "node", name)

@@ -23,7 +23,7 @@ const (
 	format11 = 11 // an outage pauses the grace period, and properties count as retained bytes
 	format13 = 13 // large records in parts, and the password hashes of EMQX
 	format14 = 14 // quotas, withdrawals, removed devices, and byte counts in presence messages
-	format15 = 15 // one copy for each subscription identifier, and a margin for retained updates
+	format15 = 15 // tracked messages, one copy for each subscription identifier, and a margin for retained updates
 
 	// format is the newest format.
 	format = format15
@@ -69,6 +69,8 @@ func (st *state) refuses(k kind) bool {
 		return st.format < format9
 	case kindDeleteRetained, kindSetQuotas, kindWithdraw:
 		return st.format < format14
+	case kindUnretain, kindAddDirect, kindSettleDirect, kindMarkPublished, kindPrune, kindHurry:
+		return st.format < format15
 	}
 	return false
 }
@@ -163,6 +165,9 @@ func (st *state) sendsCopyPerID() bool { return st.format >= format15 }
 
 // hasRetainedMargin reports whether small updates may exceed the limit on retained bytes.
 func (st *state) hasRetainedMargin() bool { return st.format >= format15 }
+
+// tracksMessages reports whether the state has a ledger of tracked messages. See state_outcomes.go.
+func (st *state) tracksMessages() bool { return st.format >= format15 }
 
 // What only older formats do.
 

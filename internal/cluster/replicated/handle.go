@@ -4,7 +4,9 @@ import (
 	"math"
 	"sync/atomic"
 
+	"github.com/myelin-mqtt/myelin/internal/core/outcome"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
 )
 
 // handle gives one connection access to its session. It implements store.ClusterSession.
@@ -24,6 +26,7 @@ type handle struct {
 	departure store.Departure
 
 	cutOff          atomic.Bool
+	hasTracked      atomic.Bool  // the broker has got a tracked message from the session
 	retainedWaiting atomic.Int32 // calls of QueueRetained that are not applied yet
 	retainedBytes   atomic.Int64 // of their messages
 	tail            atomic.Uint64
@@ -73,8 +76,15 @@ func (h *handle) QueueRetained(name string, t store.Target) bool {
 	return true
 }
 
+// expiredEntry is a message that Next has passed over.
+type expiredEntry struct {
+	serial       uint64
+	msg          *packet.Publish
+	possiblySent bool
+}
+
 func (h *handle) Next(buf []store.Delivery, now uint32) (n int, more bool) {
-	var expired []store.Delivery
+	var expired []expiredEntry
 	missing := false
 	h.e.mu.Lock()
 	if q := &h.session.queue; h.session.handle == h {
@@ -92,8 +102,11 @@ func (h *handle) Next(buf []store.Delivery, now uint32) (n int, more bool) {
 			if h.leaving[h.next] {
 				continue
 			}
+			if store.IsTracked(p) {
+				h.hasTracked.Store(true)
+			}
 			if _, over := p.Left(now); over && !h.session.isHistory() { // [MQTT-3.3.2-5]
-				expired = append(expired, e.delivery(h.next, p))
+				expired = append(expired, expiredEntry{h.next, p, h.session.mayHaveSent(h.next, *e)})
 				continue
 			}
 			buf[n] = e.at(h.next, h.session.resendBelow).delivery(h.next, p)
@@ -111,9 +124,9 @@ func (h *handle) Next(buf []store.Delivery, now uint32) (n int, more bool) {
 		h.keep(nil)
 	}
 	h.e.mu.Unlock()
-	for _, d := range expired {
-		h.Ack(d.LSN)
-		h.e.o.Dropped(h.session.clientID, d.Msg, store.Expired)
+	for _, x := range expired {
+		h.Settle(x.serial, store.Expired.Fate(x.possiblySent))
+		h.e.o.Dropped(h.session.clientID, x.msg, store.Expired)
 	}
 	return n, more && !mustRead
 }
@@ -136,6 +149,10 @@ func (h *handle) Ack(lsn ...uint64) {
 	}
 }
 
+func (h *handle) Settle(lsn uint64, f outcome.Fate) {
+	h.propose(record{kind: kindAck, serial: lsn, fate: h.fateToRecord(lsn, f)}, nil, 0)
+}
+
 func (h *handle) RecordPublish(lsn uint64, id uint16, c store.Completer, tok uint64) (done bool) {
 	h.e.mu.Lock()
 	put(&h.awaitPubrec, id, lsn)
@@ -147,12 +164,12 @@ func (h *handle) RecordUnacknowledged(lsn uint64, id, rank uint16) {
 	h.propose(record{kind: kindSent, serial: lsn, id: id, rank: rank, options: deliveryOptions{qos: 1}}, nil, 0)
 }
 
-func (h *handle) RecordPubrec(id uint16, c store.Completer, tok uint64) (done bool) {
+func (h *handle) RecordPubrec(id uint16, f outcome.Fate, c store.Completer, tok uint64) (done bool) {
 	h.e.mu.Lock()
 	serial, waits := h.awaitPubrec[id]
 	delete(h.awaitPubrec, id)
 	h.e.mu.Unlock()
-	return !waits || h.propose(record{kind: kindPubrec, serial: serial}, c, tok)
+	return !waits || h.propose(record{kind: kindPubrec, serial: serial, fate: h.fateToRecord(serial, f)}, c, tok)
 }
 
 func (h *handle) RecordPubrel(id uint16, c store.Completer, tok uint64) (done bool) {

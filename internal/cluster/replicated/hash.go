@@ -24,7 +24,7 @@ import (
 // copied the state or was upgraded to this release. Each node adopts the sum with the oldest origin, so all nodes soon
 // have the same sum.
 //
-// The input of the sum is the same in all releases that answer hashKind.
+// For a state of a given format, the input of the sum is the same in all releases that answer hashKind.
 const (
 	hashKind   = "hash"
 	hashPeriod = time.Second
@@ -88,6 +88,10 @@ func (h *hashes) add(st *state, blockSum uint32) {
 	} {
 		x = (x ^ figure) * 0x9E3779B97F4A7C15
 		x ^= x >> 32
+	}
+	if st.tracksMessages() {
+		u := st.ledger.Usage()
+		x += uint64(u.Bytes) + uint64(u.Pinned)<<32
 	}
 	h.sums[st.position%keptHashes] = h.sums[h.last%keptHashes] + x
 	h.last = st.position

@@ -18,6 +18,8 @@ type Status struct {
 	Digest   Digest // from the last Audit
 	Relayed  uint64 `json:"Forwarded"` // QoS 0 messages that it has sent to other nodes; older nodes read that key
 	Lost     uint64 // QoS 0 messages that were lost between nodes
+	// StrayCopies counts where the last Audit has found that the outcomes of tracked messages do not match the queues.
+	StrayCopies int `json:",omitempty"`
 
 	Shortage    string        `json:",omitempty"` // why it cannot store messages
 	ClockOffset time.Duration `json:",omitempty"` // how far its wall clock is ahead of those of the other nodes
@@ -30,12 +32,23 @@ func (e *Engine) Status() Status {
 	defer e.mu.Unlock()
 	return Status{
 		Position: e.state.Load().position, Digest: e.digest, Relayed: e.relaying.sent.Load(), Lost: e.relaying.lost.Load(),
-		Shortage: e.describeShortage(), ClockOffset: e.clockOffset(), SlowSync: e.syncs.slow(),
+		Shortage: e.describeShortage(), ClockOffset: e.clockOffset(), SlowSync: e.syncs.slow(), StrayCopies: e.strayCopies,
 	}
 }
 
 // Audit makes all nodes compute a digest of their state at the same position. It appears in their Status later.
 func (e *Engine) Audit(ctx context.Context) error { return e.call(ctx, record{kind: kindAudit}) }
+
+// auditLedger compares the rows of the ledger with the queues. Only the goroutine that applies blocks may call it.
+func (e *Engine) auditLedger(st *state) {
+	stray := st.strayCopies()
+	if stray > 0 {
+		e.o.Logger.Error("the outcomes of tracked messages do not match the queues", "copies", stray)
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.strayCopies = stray
+}
 
 // RemoveNode forgets a node that is gone for good, and releases its sessions.
 func (e *Engine) RemoveNode(ctx context.Context, name string) error {

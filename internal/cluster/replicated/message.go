@@ -147,6 +147,7 @@ func (st *state) reference(m *message) {
 	m.references++
 	if m.references == 1 {
 		st.stored++
+		st.noteTracked(m)
 		m.unsavedAt = int32(len(st.unsaved.messages))
 		st.unsaved.bytes += m.wholeSize()
 		st.unsaved.messages = append(st.unsaved.messages, m)
@@ -164,6 +165,7 @@ func (st *state) unreference(m *message) {
 		return
 	}
 	st.stored--
+	st.forgetTracked(m)
 	if m.saved {
 		st.unsaved.messages = append(st.unsaved.messages, m)
 		st.unsaved.others++

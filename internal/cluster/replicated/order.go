@@ -41,7 +41,7 @@ type bulkyHold struct {
 func (e *Engine) holdTopic(r *record) (release func()) {
 	f := &e.relaying
 	name := string(r.msg.Topic())
-	follows := r.kind == kindPublish && e.isBulkyAndUnstored(r.msg)
+	follows := r.kind == kindPublish && r.tracking == nil && e.isBulkyAndUnstored(r.msg)
 	var entered time.Time
 	if follows {
 		entered = time.Now()
@@ -323,7 +323,13 @@ func (e *Engine) deliverBlock(node string, position uint64, arrivals []store.Arr
 		delete(d.early, node)
 	} else {
 		all := len(arrivals)
-		arrivals = slices.DeleteFunc(arrivals, func(a store.Arrival) bool { return atMostOnce(a) && x.has(a.Msg.Topic()) })
+		arrivals = slices.DeleteFunc(arrivals, func(a store.Arrival) bool {
+			overtaken := atMostOnce(a) && x.has(a.Msg.Topic())
+			if overtaken && store.IsTracked(a.Msg) {
+				e.settleOvertaken(store.TrackedID(a.Msg))
+			}
+			return overtaken
+		})
 		lost += uint64(all - len(arrivals))
 	}
 	e.o.Deliver(arrivals)

@@ -1,9 +1,11 @@
 package replicated
 
 import (
+	"cmp"
 	"encoding/binary"
 	"hash/crc32"
 
+	"github.com/myelin-mqtt/myelin/internal/core/outcome"
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -116,6 +118,14 @@ const (
 	kindDeleteRetained // the filters are the topics
 	kindSetQuotas
 	kindWithdraw // the name is the client identifier, and the serial its latest claim
+
+	// Added in format 15.
+	kindUnretain // the name is the topic, and the serial that of the message
+	kindAddDirect
+	kindSettleDirect
+	kindMarkPublished
+	kindPrune
+	kindHurry // a query waits for the pending broadcasts
 )
 
 // claimMode says what a claim does if the session exists.
@@ -155,19 +165,32 @@ type record struct {
 	connection store.Connection
 	forbidden  []uint64 // the numbers of sessions whose clients may not read the message, in order
 
+	tracking  *store.Tracking  // only its head and its limit are stored
+	isOutcome bool             // see store.Inbound
+	fate      outcome.Fate     // of a delivery; see answer
+	row       *outcome.Key     // of a direct delivery
+	rows      *outcome.Garbage // the rows and heads of the ledger that it names
+
 	relayed progress
 	part    []byte // of the large record that its writer has numbered serial
 
 	willOf   *session // whose will the state publishes; it is not stored
 	presence string   // the topic of the presence message that the record causes; it is not stored
 	replaces uint64   // the epoch of the connection that a claim will evict; only its writer knows this
+
+	onlyHistories bool // a result: nothing else subscribes to the message; it is not stored
+}
+
+// answer returns the fate that a record of kindAck or kindPubrec gives its message.
+func (r *record) answer() outcome.Fate {
+	return cmp.Or(r.fate, outcome.Fate{State: outcome.Acknowledged})
 }
 
 func (c *codec) record(r *record) {
 	number(c, &r.kind)
 	number(c, &r.epoch)
 	switch r.kind {
-	case kindGoodbye, kindAudit, kindDropWill, kindOpen, kindOnline:
+	case kindGoodbye, kindAudit, kindDropWill, kindOpen, kindOnline, kindHurry:
 	case kindImposeRules, kindAskRules:
 		c.rules(pointee(c, &r.rules))
 		if growth := &r.rules.Queue.Growth; c.more(*growth != sess.Growth{}) { // from format 9 on
@@ -187,7 +210,7 @@ func (c *codec) record(r *record) {
 	case kindPublish, kindPublishWill:
 		number(c, &r.id)
 		c.publish(&r.msg)
-		c.forbidden(&r.forbidden)
+		c.publication(r)
 	case kindPart, kindLastPart:
 		number(c, &r.serial)
 		c.value(&r.part)
@@ -228,7 +251,7 @@ func (c *codec) record(r *record) {
 		c.text(&r.name)
 		number(c, &r.serial)
 		c.flag(new(bool)) // unused
-	case kindExpireRetained:
+	case kindExpireRetained, kindUnretain:
 		c.text(&r.name)
 		number(c, &r.serial)
 	case kindImportRetained, kindImportMessage:
@@ -254,12 +277,39 @@ func (c *codec) record(r *record) {
 		if c.more(r.rank != 0) {
 			number(c, &r.rank)
 		}
-	case kindPubrec, kindAck, kindSettleDrops:
+	case kindPubrec, kindAck:
 		number(c, &r.serial)
+		if c.more(r.fate.State != outcome.Waiting) { // from format 15 on
+			c.fate(&r.fate)
+		}
+	case kindSettleDrops:
+		number(c, &r.serial)
+	case kindAddDirect, kindSettleDirect:
+		c.rowKey(pointee(c, &r.row))
+		if r.kind == kindSettleDirect {
+			c.fate(&r.fate)
+		}
+	case kindMarkPublished, kindPrune:
+		list(c, &pointee(c, &r.rows).Rows, (*codec).rowKey)
+		list(c, &r.rows.Messages, (*codec).trackedID)
 	case kindPubrel, kindImportInbound, kindImportLastID:
 		number(c, &r.id)
 	default:
 		c.fail(store.ErrDamaged)
+	}
+}
+
+// publication writes or reads the optional fields after a published message.
+func (c *codec) publication(r *record) {
+	inFormat15 := r.isOutcome || r.tracking != nil
+	if c.more(len(r.forbidden) > 0 || inFormat15) {
+		list(c, &r.forbidden, number)
+	}
+	if c.more(inFormat15) {
+		c.flag(&r.isOutcome)
+	}
+	if c.more(r.tracking != nil) {
+		c.tracking(pointee(c, &r.tracking))
 	}
 }
 

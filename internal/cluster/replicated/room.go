@@ -192,7 +192,7 @@ func (e *Engine) shortage(was error) error {
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	used := e.state.Load().queueMemory()
+	used := e.state.Load().queueMemory() + e.Ledger().Usage().Pinned
 	tight = tight || (e.o.Memory > 0 && used > tightMemory(int64(e.o.Memory)))
 	if e.o.Memory > 0 && margin(errNoMemory, used) > int64(e.o.Memory)/2 {
 		return errNoMemory

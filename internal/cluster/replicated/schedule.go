@@ -57,7 +57,11 @@ func (w *writer) work(r *record) int {
 	switch {
 	case r.kind == kindWithdraw:
 		return 1 + len(r.withdrawal.entries)*removalWork
+	case r.rows != nil:
+		return 1 + (len(r.rows.Rows)+len(r.rows.Messages))*rowWork
 	case w.matches == nil:
+	case r.tracking != nil:
+		return 1 + len(w.matches.Find(r.msg.Topic()).Subs)*(1+rowWork)
 	case r.kind == kindPublish || r.kind == kindPublishWill || (r.kind == kindSettleWill && r.msg != nil):
 		return 1 + len(w.matches.Find(r.msg.Topic()).Subs)
 	case r.kind == kindSetQuotas:

@@ -52,6 +52,7 @@ type state struct {
 	// unsettled are the groups whose absent members may have messages that a connected one can take.
 	unsettled map[string]*group
 	steps     // from format 7 on
+	outcomes  // from format 15 on
 	bounds    bounds
 
 	// Indexes.
@@ -135,6 +136,7 @@ type effects struct {
 	failed    []string // nodes
 	changes   []loggedChange
 	audit     bool
+	outcomes  bool     // there are new ones to publish
 	relayed   progress // what has to be delivered first
 	begun     uint64   // a new stream of relayed messages
 }
@@ -156,6 +158,7 @@ func newState(logID, self string, memory budget.Memory) *state {
 		subscribers: route.NewTable[*subscriber](), listeners: route.NewTable[*listener](), unsaved: newUnsaved(),
 	}
 	st.noSession.ended = true
+	st.ledger = st.newLedger()
 	st.bounds = bounds{stepWork, smallStep, broadcastFrom, shortQueue, leastExpired}
 	st.topics = &topics{seed: maphash.MakeSeed()}
 	st.theLog = node{name: "\x00", filters: map[string]int{}}
@@ -243,6 +246,7 @@ func (st *state) applyBlock(position uint64, h header, records []byte, result fu
 	}
 	st.settleGroups()
 	st.compact()
+	st.closeRows()
 	return true
 }
 
@@ -263,7 +267,7 @@ func (st *state) apply(r *record) error {
 		}
 		return store.ErrSessionLost
 	}
-	if st.refuses(r.kind) {
+	if st.refuses(r.kind) || (r.tracking != nil && !st.tracksMessages()) {
 		return store.ErrDamaged
 	}
 	switch r.kind {
@@ -302,7 +306,7 @@ func (st *state) apply(r *record) error {
 	case kindEndSession:
 		return st.endAbsent(r.name)
 	case kindPublish:
-		return st.publish(r, s, store.Inbound{}.Kind(r.msg))
+		return st.publish(r, s, store.Inbound{Outcome: r.isOutcome}.Kind(r.msg))
 	case kindForbid:
 		if s := st.sessions[r.name]; s != nil && s.node == nil && slices.Contains(r.forbidden, s.number) {
 			st.settleDrop(s, r.serial, false)
@@ -329,6 +333,17 @@ func (st *state) apply(r *record) error {
 		st.deleteRetained(r.filters)
 	case kindWithdraw:
 		st.withdrawEntries(r)
+	case kindUnretain:
+		return st.unretainIfCurrent(r.name, r.serial)
+	case kindAddDirect, kindSettleDirect:
+		st.applyDirect(r)
+	case kindMarkPublished:
+		st.work += rowWork * len(r.rows.Rows)
+		st.ledger.MarkPublished(r.rows.Rows)
+	case kindPrune:
+		st.prune(*r.rows)
+	case kindHurry:
+		st.hurryRound()
 	case kindImportRetained:
 		st.importRetained(r)
 	case kindOnline:
@@ -371,15 +386,19 @@ func (st *state) applyToSession(s *session, r *record) {
 	case kindQueueRetained:
 		if m := st.retained[r.name]; m != nil {
 			r.options.qos = min(r.options.qos, m.qos)
+			st.openCopy(s, m)
 			st.enqueueAll(m, []target{{s, r.options}}, sess.Unanswered)
 		}
 	case kindImportMessage:
-		st.push(s, st.newMessage(r.msg, st.now-r.age), r.options)
+		m := st.newMessage(r.msg, st.now-r.age)
+		st.push(s, m, r.options)
+		st.openCopy(s, m)
 	case kindSent:
 		st.sent(s, r.serial, r.id, r.rank, r.options.qos)
 	case kindPubrec:
 		st.settleDrop(s, r.serial, true)
 		if f, ok := s.inflight[r.serial]; ok {
+			st.closeCopy(s, f.message, r.answer())
 			st.unreference(f.message)
 			s.inflight[r.serial] = flight{id: f.id, rank: f.rank}
 		}
@@ -387,6 +406,7 @@ func (st *state) applyToSession(s *session, r *record) {
 		st.settleDrop(s, r.serial, true)
 		m := st.take(s, r.serial).message
 		s.acknowledged(m)
+		st.closeCopy(s, m, r.answer())
 		st.unreference(m)
 	case kindSettleDrops:
 		s.unsettledDrops -= uint32(min(r.serial, uint64(s.unsettledDrops)))

@@ -86,6 +86,14 @@ func (st *state) continueRound() {
 	}
 }
 
+// hurryRound continues the round with whatever is left of the work that the block's records may do.
+func (st *state) hurryRound() {
+	before := st.limit
+	st.limit = st.bounds.stepWork * (blockWork / stepWork)
+	st.continueRound()
+	st.limit = before
+}
+
 // catchUp gives a session the broadcasts that it has yet to get. It changes no other session.
 func (st *state) catchUp(s *session) {
 	if len(st.broadcasts) == 0 || !s.awaitsBroadcasts() {
@@ -140,10 +148,16 @@ func (st *state) giveBroadcast(s *session, b *broadcast, found *route.Result[*su
 	}
 	o := sess.Offer{Size: m.size(), Kind: b.kind, AllFull: b.allFull, Free: b.free, FreeAfterGrace: b.freeAfterGrace}
 	var buffer [2]messageCopy
-	for _, c := range st.appendCopies(buffer[:0], &routed{found, m.qos, m.retain, b.queueQoS0}, &found.Subs[0], s.number == b.own) {
+	copies := st.appendCopies(buffer[:0], &routed{found, m.qos, m.retain, b.queueQoS0}, &found.Subs[0], s.number == b.own)
+	if len(copies) > 0 {
+		st.keepPromise(s, m)
+	}
+	for _, c := range copies {
 		if !c.queued {
+			st.missOffline(s, m)
 			continue
 		}
+		st.openCopy(s, m)
 		queued := st.enqueue(m, target{s, c.options}, o)
 		if queued && b.unchecked && st.writer.name == st.self {
 			st.effects.unchecked = append(st.effects.unchecked, unchecked{s, s.queue.end() - 1, st.outline(m)})

@@ -139,27 +139,28 @@ func (st *state) groupOf(e entry, own []*group) *group {
 
 // handOn queues the message of e for another member of its shared subscription, or drops the message if no member can
 // take it. The caller has already removed e from its session. handOn releases the entry's reference to the message.
-func (st *state) handOn(from *session, e entry, own []*group) {
+func (st *state) handOn(from *session, e removed, own []*group) {
 	m := e.message
 	t := target{}
-	if g := st.groupOf(e, own); g != nil {
+	if g := st.groupOf(e.entry, own); g != nil {
 		t = st.pickMember(g, m.choice(nil))
 	}
 	if t.session == nil {
-		st.reportLoss(from, m, store.NoMember)
-	} else {
-		st.enqueueAll(m, []target{t}, st.irreplaceable())
+		st.lose(from, e, store.NoMember)
+		return
 	}
+	st.moveCopy(from, t.session, e)
+	st.enqueueAll(m, []target{t}, st.irreplaceable())
 	st.unreference(m)
 }
 
 // take removes a queued or in-flight entry from s and returns it. The caller takes over the entry's reference to its
 // message. The message is nil if there was no such entry.
-func (st *state) take(s *session, serial uint64) entry {
+func (st *state) take(s *session, serial uint64) removed {
 	if f, ok := s.inflight[serial]; ok {
 		st.unsaved.session(s)
 		delete(s.inflight, serial)
-		return f.entry
+		return removed{f.entry, true}
 	}
 	return st.remove(s, serial)
 }
@@ -171,6 +172,7 @@ func (st *state) withdraw(s *session, serial uint64, forbidden bool) {
 	e := st.take(s, serial)
 	m := e.message
 	if m == nil || e.flags&store.Shared == 0 {
+		st.closeUnsent(s, e, forbidden)
 		st.unreference(m)
 		return
 	}
@@ -186,15 +188,15 @@ func (st *state) withdraw(s *session, serial uint64, forbidden bool) {
 
 // eachShared calls f for each message of a shared subscription in s, until f returns false. sent says whether the
 // message is in flight. f may call take to remove the entry, and then owns its reference.
-func (st *state) eachShared(s *session, f func(e entry, sent bool, take func() entry) bool) {
+func (st *state) eachShared(s *session, f func(e entry, sent bool, take func() removed) bool) {
 	for _, serial := range sortedKeys(s.inflight) {
 		e := s.inflight[serial].entry
-		if e.message != nil && e.flags&store.Shared != 0 && !f(e, true, func() entry { return st.take(s, serial) }) {
+		if e.message != nil && e.flags&store.Shared != 0 && !f(e, true, func() removed { return st.take(s, serial) }) {
 			return
 		}
 	}
 	for serial, e := range s.queue.all() {
-		if s.queue.shared == 0 || (e.flags&store.Shared != 0 && !f(e, false, func() entry { return st.remove(s, serial) })) {
+		if s.queue.shared == 0 || (e.flags&store.Shared != 0 && !f(e, false, func() removed { return st.remove(s, serial) })) {
 			return
 		}
 	}
@@ -211,7 +213,7 @@ func (st *state) leaveGroups(s *session) {
 	for _, g := range own {
 		st.unsettle(g)
 	}
-	st.eachShared(s, func(e entry, sent bool, take func() entry) bool {
+	st.eachShared(s, func(e entry, sent bool, take func() removed) bool {
 		member := e.group == 0 || slices.ContainsFunc(own, func(g *group) bool { return g.owns(e) })
 		if (sess.Holder{Member: member}).Fate(e.qos, sent) == sess.Leaves {
 			st.handOn(s, take(), own)
@@ -279,7 +281,7 @@ func (st *state) settleGroup(g *group) (settled bool) {
 			st.interrupted = true
 			return false
 		}
-		st.eachShared(s, func(e entry, sent bool, take func() entry) bool {
+		st.eachShared(s, func(e entry, sent bool, take func() removed) bool {
 			if !g.owns(e) || (sess.Holder{Member: true}).Fate(e.qos, sent) == sess.Stays {
 				return true
 			}
@@ -294,8 +296,10 @@ func (st *state) settleGroup(g *group) (settled bool) {
 				settled = settled && !c.SawFull
 				return !c.SawFull
 			}
-			m := take().message
+			moved := take()
+			m := moved.message
 			st.spend(removalWork)
+			st.moveCopy(s, t.session, moved)
 			st.enqueueAll(m, []target{t}, sess.Irreplaceable)
 			st.unreference(m)
 			return true

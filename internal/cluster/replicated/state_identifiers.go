@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/myelin-mqtt/myelin/internal/core/outcome"
 	"github.com/myelin-mqtt/myelin/internal/core/qos"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -28,6 +29,7 @@ func (o deliveryOptions) packetID(serial uint64) uint16 {
 // message, so all are marked for resending. QoS 1 messages that precede a recorded in-flight message become in-flight
 // too, so that they are resent in their original order [MQTT-4.6.0-1].
 func (st *state) markPossiblySent(s *session) {
+	st.closeDirect(s, outcome.BrokerFailed)
 	if !st.marksPossiblySent() || s.isForward() {
 		return
 	}
@@ -61,13 +63,18 @@ func (o deliveryOptions) at(serial, resendBelow uint64) deliveryOptions {
 	return o
 }
 
+// mayHaveSent reports whether an earlier connection may have sent a message that is still queued.
+func (s *session) mayHaveSent(serial uint64, e entry) bool {
+	return e.flags&store.Resend != 0 || (serial < s.resendBelow && e.qos < 2)
+}
+
 // sent records that a message is in flight with the given packet identifier and store.Outbound.Rank. A full queue may
 // have dropped the message after the broker fetched it for sending. For QoS 2 the identifier is recorded even then,
 // because it is still in use.
 func (st *state) sent(s *session, serial uint64, id, rank uint16, q packet.QoS) {
 	f, known := s.inflight[serial]
 	if !known {
-		f = flight{entry: st.remove(s, serial), id: id}
+		f = flight{entry: st.remove(s, serial).entry, id: id}
 	}
 	if known || f.message != nil || q == 2 {
 		f.rank = cmp.Or(rank, f.rank)

@@ -26,9 +26,17 @@ func (st *state) publish(r *record, from *session, kind sess.Kind) error {
 	if r.willOf != nil && st.appliesNoLocalToWills() {
 		own = r.willOf
 	}
-	found := st.match(&a, own, r.forbidden, st.rules.Queue.MayRefuse(kind))
+	found := matched{tracked: r.tracking != nil}
+	st.match(&found, &a, own, r.forbidden, st.rules.Queue.MayRefuse(kind) || found.tracked)
 	if err := st.refusal(p, kind); err != nil {
 		return err
+	}
+	var plan rowsPlanned
+	if found.tracked {
+		plan = st.planRows(&r.tracking.Head, &found)
+		if !st.ledger.Fits(st.promised+plan.cost, r.tracking.MaxSize) {
+			return store.ErrLedgerFull
+		}
 	}
 	if found.broadcast {
 		st.targets = slices.DeleteFunc(st.targets, target.awaitsBroadcast)
@@ -38,8 +46,18 @@ func (st *state) publish(r *record, from *session, kind sess.Kind) error {
 		st.unsaved.session(from)
 	}
 	m := st.newMessage(p, st.now)
-	if slices.ContainsFunc(st.targets, func(t target) bool { return t.session.isForward() }) {
-		m.publish = store.Stamp{Millis: st.wall, Position: m.serial, Publisher: a.Publisher}.On(p)
+	stamp := store.Stamp{Millis: st.wall, Position: m.serial, Publisher: a.Publisher}
+	if found.tracked {
+		stamp.Millis = r.tracking.Head.Published
+		stamp.ID = r.tracking.Head.ID
+	}
+	if found.tracked || slices.ContainsFunc(st.targets, func(t target) bool { return t.session.isForward() }) {
+		m.publish = stamp.On(p)
+	}
+	if found.tracked {
+		st.reference(m) // so that the state knows its ID, even if no queue takes it
+		defer st.unreference(m)
+		st.beginTracking(&r.tracking.Head, m, &found, plan)
 	}
 	if found.shared {
 		m.forbid(r.forbidden)
@@ -56,21 +74,40 @@ func (st *state) publish(r *record, from *session, kind sess.Kind) error {
 	if !found.any && !p.Retain() {
 		return store.ErrUnmatched
 	}
+	r.onlyHistories = !found.beyondHistories && !p.Retain()
 	if !fits && kind == sess.Refusable {
 		return store.ErrNotRetained
 	}
 	return nil
 }
 
-// matched summarizes the subscriptions that match a message: whether there are any, whether some are shared, and
-// whether so many subscribers are absent that the message becomes a broadcast.
-type matched struct{ any, shared, broadcast bool }
+// matched summarizes the subscriptions that match a message.
+type matched struct {
+	any             bool
+	beyondHistories bool // some belong to no history
+	shared          bool
+	broadcast       bool // so many subscribers are absent that the message becomes one
+	noMember        bool // a shared subscription has no member that can take it
 
-// match finds the recipients of a.Msg, and fills st.targets, a.Direct and a.Members.
+	// The lists are filled only if tracked was set.
+	tracked     bool
+	subscribers []*session // they have matching subscriptions that are not shared
+	members     []*session // shared subscriptions have chosen them
+	unqueued    []*session // once for each copy that bypasses the queue
+}
+
+// note adds a session to one of the lists of m.
+func (m *matched) note(list *[]*session, s *session) {
+	if m.tracked {
+		*list = append(*list, s)
+	}
+}
+
+// match finds the recipients of a.Msg, and fills result, st.targets, a.Direct and a.Members.
 //
 // The parameter own is the publisher's session, whose subscriptions with No Local are skipped [MQTT-3.8.3-3]. If the
 // message becomes a broadcast, absent subscribers may be left out of st.targets, unless the parameter all is true.
-func (st *state) match(a *store.Arrival, own *session, forbidden []uint64, all bool) (result matched) {
+func (st *state) match(result *matched, a *store.Arrival, own *session, forbidden []uint64, all bool) {
 	found := st.matches.Find(a.Msg.Topic())
 	m := routed{&found.Result, a.Msg.QoS(), a.Msg.Retain(), st.rules.QueueQoS0}
 	direct := len(st.effects.direct)
@@ -90,16 +127,26 @@ func (st *state) match(a *store.Arrival, own *session, forbidden []uint64, all b
 			continue
 		}
 		queued := len(st.targets)
-		for _, c := range st.appendCopies(buffer[:0], &m, &found.Subs[i], s == own) {
-			result.any = true
-			if o := c.options; c.queued {
+		copies := st.appendCopies(buffer[:0], &m, &found.Subs[i], s == own)
+		if len(copies) == 0 {
+			continue
+		}
+		result.any = true
+		result.beyondHistories = result.beyondHistories || !s.isHistory()
+		result.note(&result.subscribers, s)
+		for _, c := range copies {
+			o := c.options
+			if c.queued {
 				st.targets = append(st.targets, target{s, o})
-			} else if h := s.handle; h != nil {
+				continue
+			}
+			result.note(&result.unqueued, s)
+			if h := s.handle; h != nil {
 				x := store.Direct{To: h.sink, SubIDs: o.subIDs, Tail: h.Tail(), SubID: o.subID, Flags: o.flags}
 				st.effects.direct = append(st.effects.direct, x)
 			}
 		}
-		if len(st.targets) > queued && s.awaitsBroadcasts() {
+		if (len(st.targets) > queued || result.tracked) && s.awaitsBroadcasts() { // a row is work, too
 			absent++
 			result.broadcast = absent >= st.bounds.broadcastFrom && st.worksInSteps()
 		}
@@ -110,15 +157,21 @@ func (st *state) match(a *store.Arrival, own *session, forbidden []uint64, all b
 		switch t := st.pickMember(g, choiceFor(a.Msg, a.Publisher, forbidden)); {
 		case t.options.qos > 0:
 			st.targets = append(st.targets, t)
+			result.note(&result.members, t.session)
 		case t.session == nil || t.session.node == nil:
 			st.reportDrop(nil, a.Msg, store.NoMember)
-		case t.session.handle != nil:
-			a.Members = append(a.Members, g.member(t.session))
+			result.noMember = true
+		default:
+			result.note(&result.members, t.session)
+			result.note(&result.unqueued, t.session)
+			if t.session.handle != nil {
+				a.Members = append(a.Members, g.member(t.session))
+			}
 		}
 	}
-	result.any = result.any || len(groups) > 0
 	result.shared = len(groups) > 0
-	return result
+	result.any = result.any || result.shared
+	result.beyondHistories = result.beyondHistories || result.shared
 }
 
 // retain replaces or removes the retained message of a topic. [MQTT-3.3.1-5] [MQTT-3.3.1-6] [MQTT-3.3.1-7]

@@ -112,7 +112,8 @@ func (st *state) enqueueAll(m *message, to []target, kind sess.Kind) {
 	st.trim(len(to))
 }
 
-// enqueue adds m to one queue within that queue's limits, and reports whether m was queued. Call trim afterwards.
+// enqueue adds m to one queue within that queue's limits, and reports whether m was queued. Call openCopy or moveCopy
+// before, and trim afterwards.
 func (st *state) enqueue(m *message, t target, o sess.Offer) (queued bool) {
 	st.addTo(&o, t.session)
 	o.QoS = t.options.qos
@@ -123,6 +124,7 @@ func (st *state) enqueue(m *message, t target, o sess.Offer) (queued bool) {
 		st.push(t.session, m, t.options)
 	} else {
 		st.reportLoss(t.session, m, store.QueueFull)
+		st.closeCopy(t.session, m, store.QueueFull.Fate(false))
 	}
 	return queued
 }
@@ -199,8 +201,11 @@ func (q *queue) all() iter.Seq2[uint64, entry] {
 func (st *state) drop(s *session, serial uint64, why store.Reason) {
 	h := s.handle
 	taken := h != nil && serial < h.next && !h.leaving[serial]
-	m := st.remove(s, serial).message
+	e := st.remove(s, serial)
+	m := e.message
 	st.spend(removalWork)
+	mayBeUnderway := s.node != nil && why != store.Withdrawn // only the client's node knows
+	st.closeCopy(s, m, why.Fate(e.possiblySent || mayBeUnderway))
 	if why == store.QueueFull && s.node != nil && st.settlesDrops() {
 		st.dropForConnected(s, serial, m, taken)
 	} else {
@@ -227,14 +232,22 @@ func (st *state) push(s *session, m *message, o deliveryOptions) {
 	}
 }
 
-// remove takes an entry out of the queue and returns it. The caller takes over the entry's reference to its message. If
-// no entry has the given serial, e.message is nil.
-func (st *state) remove(s *session, serial uint64) (e entry) {
+// removed is an entry that has left its session.
+type removed struct {
+	entry
+	possiblySent bool // it was in flight, or a connection that was lost may have sent it
+}
+
+// remove takes an entry out of the queue and returns it. The caller takes over the entry's reference to its message,
+// and calls closeCopy or moveCopy unless the message stays with the session. If no entry has the given serial,
+// e.message is nil.
+func (st *state) remove(s *session, serial uint64) (e removed) {
 	q := &s.queue
 	if serial < q.first || serial >= q.end() || q.entries[serial-q.first].message == nil {
 		return e
 	}
-	e = q.entries[serial-q.first]
+	e.entry = q.entries[serial-q.first]
+	e.possiblySent = s.mayHaveSent(serial, e.entry)
 	q.entries[serial-q.first] = entry{}
 	for len(q.entries) > 0 && q.entries[0].message == nil {
 		q.entries = q.entries[1:]
@@ -244,7 +257,7 @@ func (st *state) remove(s *session, serial uint64) (e entry) {
 		q.entries = nil
 	}
 	st.unsaved.entry(s, serial)
-	st.count(s, -1, &e)
+	st.count(s, -1, &e.entry)
 	if st.compactsQueues() && s.node == nil && !s.ended && len(q.entries) > 2*q.messages+64 {
 		put(&st.sparse, s, true)
 	}

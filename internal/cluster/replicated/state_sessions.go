@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/myelin-mqtt/myelin/internal/core/outcome"
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
@@ -181,6 +182,7 @@ func (st *state) disconnect(s *session, at int64) {
 		s.handle.keep(nil)
 	}
 	st.settleAllDrops(s)
+	st.closeDirect(s, outcome.Offline)
 	s.epoch = 0
 	s.node = nil
 	s.handle = nil
@@ -333,14 +335,14 @@ func (st *state) end(s *session) {
 	for filter := range s.suspended {
 		st.unsubscribe(s, filter)
 	}
-	var left []entry
+	var left []removed
 	for _, serial := range sortedKeys(s.inflight) {
 		if e := s.inflight[serial].entry; e.message != nil {
 			if (sess.Holder{Ended: true}).Fate(e.qos, true) == sess.Stays {
 				e.deliveryOptions = new(*e.deliveryOptions)
 				e.flags &^= store.Shared
 			}
-			left = append(left, e)
+			left = append(left, removed{e, true})
 		}
 	}
 	for s.queue.messages > 0 && !st.worksInSteps() {
@@ -391,16 +393,21 @@ func (st *state) discardQueue(s *session, own []*group, least int) (done bool) {
 }
 
 // discard drops a message of a session that has ended, or hands it on.
-func (st *state) discard(s *session, e entry, own []*group) {
+func (st *state) discard(s *session, e removed, own []*group) {
 	st.spend(removalWork)
 	switch {
 	case e.flags&store.Shared == 0:
-		st.reportLoss(s, e.message, store.SessionEnded)
-		st.unreference(e.message)
+		st.lose(s, e, store.SessionEnded)
 	case s.former != nil && slices.Contains(s.former.ended, e.group): // MQTT 5.0, section 4.8.2
-		st.reportLoss(s, e.message, store.NoMember)
-		st.unreference(e.message)
+		st.lose(s, e, store.NoMember)
 	default:
 		st.handOn(s, e, own)
 	}
+}
+
+// lose reports a message that has been removed from s as dropped, and releases the entry's reference to it.
+func (st *state) lose(s *session, e removed, why store.Reason) {
+	st.reportLoss(s, e.message, why)
+	st.closeCopy(s, e.message, why.Fate(e.possiblySent))
+	st.unreference(e.message)
 }

@@ -104,6 +104,7 @@ func (st *state) finishSteps() {
 	for len(st.broadcasts)+len(st.ending) > 0 {
 		st.takeSteps()
 	}
+	st.closeRows()
 }
 
 // visit calls f for the next sessions of the pass p, until the block's work budget is used up. If f returns false, the

@@ -175,6 +175,7 @@ func (e *Engine) readWaiting(st *state, some []*message) []*packet.Publish {
 
 // pendingWithdrawal waits for one record of kindWithdraw.
 type pendingWithdrawal struct {
+	entries []entryName
 	dropped []store.Waiting // see noteResult
 	result  chan error
 }
@@ -189,9 +190,7 @@ func (e *Engine) Withdraw(ctx context.Context, clientID string, positions []uint
 		return nil, err
 	}
 	if len(positions) == 0 {
-		ctx, cancel := context.WithTimeout(ctx, callTime)
-		defer cancel()
-		return nil, e.call(ctx, record{kind: kindWithdraw, name: clientID, withdrawal: new(withdrawal)})
+		return nil, e.callInTime(ctx, record{kind: kindWithdraw, name: clientID, withdrawal: new(withdrawal)})
 	}
 	for {
 		if err := cmp.Or(ctx.Err(), e.Available()); err != nil {
@@ -201,22 +200,23 @@ func (e *Engine) Withdraw(ctx context.Context, clientID string, positions []uint
 		if len(entries) == 0 {
 			return dropped, err
 		}
-		var calls []*pendingWithdrawal
-		for some := range slices.Chunk(entries, withdrawalsPerRecord) {
-			call := &pendingWithdrawal{result: make(chan error, 1)}
-			calls = append(calls, call)
-			e.propose(record{kind: kindWithdraw, name: clientID, serial: claimed, withdrawal: &withdrawal{entries: some}}, call, 0)
-		}
-		for _, call := range calls {
-			short, cancel := context.WithTimeout(ctx, callTime)
-			err := e.await(short, call.result)
-			cancel()
-			if err != nil {
+		for _, call := range e.proposeWithdrawal(clientID, claimed, entries) {
+			if err := e.awaitInTime(ctx, call.result); err != nil {
 				return dropped, err
 			}
 			dropped = append(dropped, call.dropped...)
 		}
 	}
+}
+
+// proposeWithdrawal writes the records that withdraw entries from a session with the given latest claim.
+func (e *Engine) proposeWithdrawal(clientID string, claimed uint64, entries []entryName) (calls []*pendingWithdrawal) {
+	for some := range slices.Chunk(entries, withdrawalsPerRecord) {
+		call := &pendingWithdrawal{entries: some, result: make(chan error, 1)}
+		calls = append(calls, call)
+		e.propose(record{kind: kindWithdraw, name: clientID, serial: claimed, withdrawal: &withdrawal{entries: some}}, call, 0)
+	}
+	return calls
 }
 
 // reserveEntries returns the waiting entries at the given positions, and the session's latest claim. A connection on

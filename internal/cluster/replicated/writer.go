@@ -147,7 +147,7 @@ func (w *writer) addLocked(r record, c store.Completer, token uint64) error {
 	if len(encoded) > maxRecord {
 		return errTooLarge
 	}
-	x := pendingRecord{encoded: encoded, completer: c, token: token, source: r.source(), work: w.work(&r), urgent: r.kind != kindAck}
+	x := pendingRecord{encoded: encoded, completer: c, token: token, source: r.source(), work: w.work(&r), urgent: r.isUrgent()}
 	if r.kind == kindPublish {
 		x.messageBytes = int32(len(encoded))
 		w.messages.Add(1)
@@ -164,6 +164,11 @@ func (w *writer) addLocked(r record, c store.Completer, token uint64) error {
 		w.passLanes(x, len(encoded))
 	}
 	return nil
+}
+
+// isUrgent reports whether r cannot wait for other records to share its block.
+func (r *record) isUrgent() bool {
+	return r.kind != kindAck && r.kind != kindSettleDirect
 }
 
 // enter adds a record to the last block.
