@@ -52,6 +52,8 @@ const (
 	DropWithdrawn DropReason = event.DropWithdrawn
 	// DropRejected: the subscriber answered with a PUBACK or PUBREC that has an error code.
 	DropRejected DropReason = event.DropRejected
+	// DropOutcomesFull: a tracked message was refused, because too many others wait for their outcomes.
+	DropOutcomesFull DropReason = event.DropOutcomesFull
 )
 
 // DropReasons returns all reasons.
@@ -81,7 +83,7 @@ func (b *Broker) recordRejection(s *session, m *packet.Publish, code packet.Reas
 	e := dropEvent(event.Lost, s, m, DropRejected)
 	e.Code = code
 	b.emit(e)
-	if s.firstOnConnection(markRejected) {
+	if s.firstOnConnection(markOf(DropRejected)) {
 		b.logDrop(s, m, DropRejected, "", []any{"code", code.String()})
 	}
 }
@@ -134,7 +136,7 @@ func (b *Broker) recordStoreRefusal(from *session, m *packet.Publish, err error)
 		}
 	}
 	if err == store.ErrLedgerFull {
-		b.recordRefusal(from, m, DropQuota, "outcomes.max_size")
+		b.recordRefusal(from, m, DropOutcomesFull, "outcomes.max_size")
 		return
 	}
 	b.recordRefusal(from, m, DropRefused, "")
@@ -149,7 +151,7 @@ func (b *Broker) countDrop(kind event.Kind, s *session, m *packet.Publish, why D
 	case why == DropWithdrawn: // Withdraw logs their number
 	case s == nil:
 		b.logDropHourly(m, why, blame, more)
-	case s.firstOnConnection(1 << why):
+	case s.firstOnConnection(markOf(why)):
 		b.logDrop(s, m, why, blame, more)
 	}
 }
@@ -162,6 +164,10 @@ func dropEvent(kind event.Kind, s *session, m *packet.Publish, why DropReason) e
 	}
 	return e
 }
+
+// markOf returns the bit of session.marks which says that a drop was logged. There are only 16 such bits. A withdrawal
+// is never logged, so the reasons after it share its bit.
+func markOf(why DropReason) uint32 { return 1 << min(why, DropWithdrawn) }
 
 // firstOnConnection reports whether a kind of problem occurs for the first time on the current connection, so that it
 // is logged only once. It remembers the occurrence by setting the given bit in s.marks.
@@ -206,7 +212,7 @@ func appendBlame(about []any, why DropReason, blame string) []any {
 		return about
 	case why == DropQuota:
 		return append(about, "quota", blame)
-	case why == DropTooLarge:
+	case why == DropTooLarge, why == DropOutcomesFull:
 		return append(about, "setting", blame)
 	}
 	return append(about, "rule", blame)

@@ -26,6 +26,7 @@ func (b *Broker) Limits() []LimitInfo {
 		{"queue.total_bytes", r.Queue.TotalBytes, st.QueuedBytes},
 		{"retain.max_messages", int64(r.MaxRetained), int64(st.Retained)},
 		{"retain.max_bytes", r.MaxRetainedBytes, st.WholeRetained()},
+		{"outcomes.max_size", o.outcomeLimits().MaxSize, b.store.Ledger().Usage().Pinned},
 	}
 	if used := transport.UsedFiles(); used > 0 {
 		all = append(all, LimitInfo{"descriptors", int64(b.files.limit), int64(used)},

@@ -64,6 +64,20 @@ func (w *worker) trackingOf(m *publication) *store.Tracking {
 	return &store.Tracking{Head: head, MaxSize: w.opts.outcomeLimits().MaxSize}
 }
 
+// refusalCounter is the Completer of a tracked message with QoS 0, which a cluster may refuse after the call.
+type refusalCounter struct {
+	b    *Broker
+	from *session
+	msg  *packet.Publish
+}
+
+// Done implements store.Completer.
+func (c refusalCounter) Done(_ uint64, err error) {
+	if err == store.ErrLedgerFull {
+		c.b.recordStoreRefusal(c.from, c.msg, err)
+	}
+}
+
 // listDirect completes the tracking of a message whose targets have been chosen. It includes absent subscribers,
 // because only the delivery can tell for certain who is connected.
 func (w *worker) listDirect(m *publication) {

@@ -143,6 +143,7 @@ func TestOperations(t *testing.T) {
 	must[api.Done](w, "subscribe", map[string]any{"client_id": "away-0", "filter": "new/#"})
 	must[api.Done](w, "unsubscribe", map[string]any{"client_id": "away-0", "filter": "new/#"})
 	checkWithdrawal(w, "away-0", "q/0")
+	checkOutcomes(w, "away-0", "q/0")
 	must[api.Done](w, "end-session", map[string]any{"client_id": "away-0"})
 	if _, err := call[api.Removed](w, "purge", nil); apitest.Status(err) != http.StatusBadRequest {
 		t.Errorf("purge of all: %v", err)

@@ -24,17 +24,18 @@ const (
 	DropHook
 	DropWithdrawn
 	DropRejected
+	DropOutcomesFull
 	DropReasons
 )
 
 var dropNames = [DropReasons]string{"queue full", "slow consumer", "expired", "too large", "denied", "retained full",
 	"no member", "session ended", "refused", "unreadable", "slow subscriber", "disk full", "over quota", "overload", "hook",
-	"withdrawn", "rejected"}
+	"withdrawn", "rejected", "outcomes full"}
 
 // CodeOf returns the MQTT reason code that best describes d.
 func CodeOf(d DropReason) packet.Reason {
 	switch d {
-	case DropQueueFull, DropSlow, DropRetainFull, DropRefused, DropSubscriber, DropDiskFull, DropQuota, DropOverload:
+	case DropQueueFull, DropSlow, DropRetainFull, DropRefused, DropSubscriber, DropDiskFull, DropQuota, DropOverload, DropOutcomesFull:
 		return packet.QuotaExceeded
 	case DropTooLarge:
 		return packet.PacketTooLarge

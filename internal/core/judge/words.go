@@ -36,6 +36,9 @@ func (f *Finding) Words() cause.Words {
 		}
 		return cause.Words{Seen: "the broker did not accept " + f.Counted("message") + " from it: " + f.Reason(), Usually: f.usualDrop()}
 	case LosesMessages:
+		if f.Drop == event.DropRejected {
+			return cause.Words{Seen: "the client answered " + f.Counted("message") + " with an error code", Usually: f.usualDrop()}
+		}
 		return cause.Words{Seen: "the client lost " + f.Counted("message") + ": " + f.Reason(), Usually: f.usualDrop()}
 	}
 	return f.connectionWords()
@@ -114,6 +117,10 @@ func (f *Finding) usualDrop() string {
 		return "a queue is full, or the store or the auth service has failed" + f.quotaHint()
 	case f.Drop == event.DropNoMember:
 		return "no member of its shared subscription could accept the messages"
+	case f.Drop == event.DropRejected:
+		return "the client's application does not accept the payload or the topic; the broker's log has the code"
+	case f.Drop == event.DropOutcomesFull:
+		return "too many tracked messages wait for offline clients; withdraw them, let them expire, or raise outcomes.max_size"
 	}
 	return ""
 }
@@ -191,6 +198,8 @@ func (f *Finding) Title(devices int) string {
 		return "cannot subscribe"
 	case f.Trouble == IsUnstable:
 		return choose("disconnects", "disconnect") + " frequently"
+	case f.Trouble == LosesMessages && f.Drop == event.DropRejected:
+		return choose("rejects", "reject") + " messages"
 	case f.Trouble == LosesMessages:
 		return choose("has", "have") + " lost messages"
 	case f.IsDenial():

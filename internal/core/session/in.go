@@ -231,7 +231,7 @@ func (s *In) Commit(tok uint64, code packet.Reason) {
 	q := a.waiting()
 	if tok >= a.first && tok-a.first < uint64(len(q)) && q[tok-a.first].commitOf == 0 {
 		w := &q[tok-a.first]
-		if code != packet.Success {
+		if w.done || code != packet.Success { // else it keeps the code of WaitUnmatched
 			w.Code = code
 		}
 		w.done = true

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/core/outcome"
 	"github.com/myelin-mqtt/myelin/internal/payload/reading"
 )
 
@@ -146,7 +147,7 @@ const (
 // HasValues reports whether the table reads a message. It leaves out the broker's own topics, discovery data, debug
 // output and the lists of zigbee2mqtt.
 func HasValues(topic string, size int) bool {
-	if size > maxPayload || len(topic) > maxTopic || strings.HasPrefix(topic, "$SYS/") {
+	if size > maxPayload || len(topic) > maxTopic || strings.HasPrefix(topic, "$SYS/") || strings.HasPrefix(topic, outcome.Prefix) {
 		return false
 	}
 	last := topic[strings.LastIndexByte(topic, '/')+1:]

@@ -229,6 +229,10 @@ func (x *inquiry) lossHint(why broker.DropReason) string {
 		return "usual cause: the ACL has changed since the client subscribed"
 	case broker.DropWithdrawn:
 		return "an operator withdrew the message; the audit line in the log says who"
+	case broker.DropRejected:
+		return "the client answered with an error code, which the broker's log names; ask its application why"
+	case broker.DropOutcomesFull:
+		return "withdraw tracked messages that wait in vain, or raise outcomes.max_size"
 	case broker.DropSessionEnded:
 		return "always connect without clean start (clean session), before the session expires"
 	}
@@ -243,10 +247,13 @@ func (x *inquiry) losses() {
 		if x.includeLast(lost) {
 			v = No
 		}
+		fate := " dropped: " + why.String()
+		if why == broker.DropRejected {
+			fate = " rejected by the client"
+		}
 		x.Add(v, DeliveryReason{
 			Reason: why.String(), Hint: x.lossHint(why), Count: len(lost), Last: lost[0].At,
-			Text: atLeast(x.lacksLosses(), phrase.Plural(len(lost), "message to the client was", "messages to the client were")) +
-				" dropped: " + why.String(),
+			Text: atLeast(x.lacksLosses(), phrase.Plural(len(lost), "message to the client was", "messages to the client were")) + fate,
 		})
 	}
 	for _, l := range x.Unnamed {

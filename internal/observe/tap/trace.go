@@ -169,6 +169,9 @@ func (t *Tracer) ObserveLoss(o broker.Observation) {
 	if o.Message == nil || (o.Kind != broker.Lost && o.Kind != broker.Refused) || !topic.Match(t.filter, string(o.Message.Topic())) {
 		return
 	}
+	if o.Why == broker.DropRejected { // answered reports it, with the code
+		return
+	}
 	h := t.hash(o.Message.Topic(), o.Message.Payload())
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -42,7 +42,8 @@ func (in Tracked) ledger(ctx context.Context, s *Server) (*outcome.Ledger, outco
 	}
 	ledger, err := privileged.Of(s.o.Broker).Outcomes(ctx)
 	if err == nil && in.ID != "" && len(ledger.Summaries(outcome.Selection{ID: selection.ID}, outcome.ID{}, 1)) == 0 {
-		err = NotFound("there is no tracked message "+selection.ID.String(), "outcomes are kept for outcomes.keep, within outcomes.max_size")
+		const hint = "outcomes are kept for outcomes.keep, within outcomes.max_size"
+		err = NotFound("there is no tracked message "+selection.ID.String(), hint)
 	}
 	return ledger, selection, err
 }

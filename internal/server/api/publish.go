@@ -41,6 +41,18 @@ type Published struct {
 	Counts *outcome.Counts `json:"counts,omitempty" doc:"Its recipients by state at the end of the wait."`
 }
 
+// Text formats the result for a terminal.
+func (p Published) Text() string {
+	text := fmt.Sprintf("done    yes\nsent    %d\nqueued  %d\n", p.Sent, p.Queued)
+	if p.ID != "" {
+		text += "id      " + p.ID + "\n"
+	}
+	if p.Counts != nil {
+		text += "counts  " + describeCounts(*p.Counts) + "\n"
+	}
+	return text
+}
+
 // Fails implements Verdict. Only a call that has waited can fail.
 func (p Published) Fails() bool {
 	if p.Counts == nil {

@@ -91,7 +91,7 @@ type Retain struct {
 // Outcomes limits the record of what became of tracked messages.
 type Outcomes struct {
 	// How long the outcome of a tracked message can be looked up after it has become final.
-	Keep time.Duration `key:"keep" default:"168h" range:"1m..8760h"`
+	Keep time.Duration `key:"keep" default:"168h" range:"1s..8760h"`
 	// Memory for the outcomes, at about 250 bytes for each recipient and each message. At the limit, the oldest
 	// outcomes are deleted. If too many recipients still wait, new tracked messages are refused (MQTT 5: reason code
 	// 0x97). The default shrinks if `limits.memory` is below 512 MiB.

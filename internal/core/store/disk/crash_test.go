@@ -269,7 +269,8 @@ func (w *world) ack(l *life) {
 			case x.d.LSN != d.LSN:
 			case !x.recorded:
 				l.sent[pid] = delivery{d, true}
-				if err := do(w.t, func(c store.Completer) (bool, error) { return l.s.RecordPubrec(pid, acknowledged, c, 0), nil }); err != nil {
+				record := func(c store.Completer) (bool, error) { return l.s.RecordPubrec(pid, acknowledged, c, 0), nil }
+				if err := do(w.t, record); err != nil {
 					w.t.Fatal(err)
 				}
 				return

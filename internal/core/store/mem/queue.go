@@ -371,7 +371,7 @@ func (q *queue) End(store.Completer, uint64) (shared []store.Delivery, done bool
 	return q.end(true), true
 }
 
-// end discards the session. If handsOn is set, it returns the messages of shared subscriptions instead of dropping them.
+// end discards the session. If handsOn is set, it returns the messages of shared subscriptions, and drops the rest.
 func (q *queue) end(handsOn bool) (shared []store.Delivery) {
 	q.e.mu.Lock()
 	if q.e.sessions[q.id] == q {
