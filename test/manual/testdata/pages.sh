@@ -39,6 +39,12 @@ page_fleet() {
 	destination 8000
 	echo http://127.0.0.1:8000/alerts >ntfy-url
 	secrets db-password
+	after() {
+		case "$*" in
+		"ctl message publish "*) "$PROGRAM" ctl message outcomes --client sensor-1 --json | grep '"waiting"' ;;
+		"ctl message withdraw "*) "$PROGRAM" ctl message outcomes --client sensor-1 --json | grep '"withdrawn"' ;;
+		esac
+	}
 }
 
 # test/machine follows this page with the real package and the real Docker.
