@@ -65,6 +65,9 @@ func withNodes(t *testing.T, test func(t *testing.T, a, b, c *testNode)) {
 			if got, want := n.Status().Digest, nodes[0].Status().Digest; got != want || got.Hash == "" {
 				t.Errorf("%s has the digest %v, want %v", n.name, got, want)
 			}
+			if stray := n.Status().StrayCopies; stray > 0 {
+				t.Errorf("%s has %d stray copies", n.name, stray)
+			}
 		}
 	})
 }

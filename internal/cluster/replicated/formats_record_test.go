@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/core/outcome"
 	"github.com/myelin-mqtt/myelin/internal/core/route"
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
@@ -74,6 +75,7 @@ func (w *recorder) run(previous, newest uint8) {
 	w.expireMany()
 	w.outlastGrace()
 	w.overlap()
+	w.track()
 	w.addEachNewKind()
 	w.exceedBlockWork()
 }
@@ -281,6 +283,32 @@ func (w *recorder) overlap() {
 	w.wait(5, stepPeriod)
 	if got := w.sessions["overlap5"].queue.messages; got != 2 {
 		w.t.Errorf("a broadcast has queued %d copies, want 2", got)
+	}
+}
+
+// track broadcasts tracked messages to the clients that overlap has left, until the ledger refuses one. It then
+// publishes and prunes the outcomes.
+func (w *recorder) track() {
+	for number := range uint64(4) {
+		x := tracked(1+number, packet.Message{Topic: "both", QoS: packet.QoS(number % 2), Retain: true, Payload: []byte("x")})
+		x.tracking.MaxSize = w.ledger.Usage().Pinned + w.promised + 2000 - 100*int64(number)
+		w.add("n1", 1, x, record{kind: kindHurry})
+	}
+	epoch := w.connect("n2", store.ClaimRequest{ClientID: "late"})
+	row := &outcome.Key{ID: idOf(3), Client: "late"}
+	w.add("n2", 1,
+		record{kind: kindAddDirect, row: row},
+		record{kind: kindSettleDirect, row: row, fate: outcome.Fate{State: outcome.Sent}},
+		record{kind: kindDetach, epoch: epoch},
+		record{kind: kindUnretain, name: "both", serial: w.retained["both"].serial})
+	w.wait(30, stepPeriod)
+	keys, _ := w.ledger.Unpublished()
+	w.add("n1", 1, record{kind: kindMarkPublished, rows: &outcome.Garbage{Rows: keys}})
+	for range 2 {
+		w.add("n1", 1, record{kind: kindPrune, rows: new(w.ledger.Garbage(math.MaxInt64, 0))})
+	}
+	if w.ledger.Knows(idOf(3)) || !w.ledger.Knows(idOf(2)) || w.ledger.Knows(idOf(4)) {
+		w.t.Error("message 2 should wait, message 3 be pruned, and message 4 be refused")
 	}
 }
 

@@ -46,14 +46,7 @@ func (st *state) publish(r *record, from *session, kind sess.Kind) error {
 		st.unsaved.session(from)
 	}
 	m := st.newMessage(p, st.now)
-	stamp := store.Stamp{Millis: st.wall, Position: m.serial, Publisher: a.Publisher}
-	if found.tracked {
-		stamp.Millis = r.tracking.Head.Published
-		stamp.ID = r.tracking.Head.ID
-	}
-	if found.tracked || slices.ContainsFunc(st.targets, func(t target) bool { return t.session.isForward() }) {
-		m.publish = stamp.On(p)
-	}
+	st.stamp(m, a.Publisher, r.tracking)
 	if found.tracked {
 		st.reference(m) // so that the state knows its ID, even if no queue takes it
 		defer st.unreference(m)
@@ -79,6 +72,20 @@ func (st *state) publish(r *record, from *session, kind sess.Kind) error {
 		return store.ErrNotRetained
 	}
 	return nil
+}
+
+// stamp gives a new message its note, if it is tracked or a forward gets it. A message that is published again without
+// its head loses its ID, because the ledger has reserved no rows for it.
+func (st *state) stamp(m *message, publisher string, tracking *store.Tracking) {
+	s := store.Stamp{Millis: st.wall, Position: m.serial, Publisher: publisher}
+	if tracking != nil {
+		s.Millis = tracking.Head.Published
+		s.ID = tracking.Head.ID
+	}
+	isForward := func(t target) bool { return t.session.isForward() }
+	if tracking != nil || store.IsTracked(m.publish) || slices.ContainsFunc(st.targets, isForward) {
+		m.publish = s.On(m.publish)
+	}
 }
 
 // matched summarizes the subscriptions that match a message.

@@ -10,7 +10,9 @@ import (
 	"testing/synctest"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"github.com/myelin-mqtt/myelin/internal/core/outcome"
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
@@ -70,6 +72,11 @@ func TestBroadcastsGiveTheSameQueues(t *testing.T) {
 		late.finishSteps()
 		if diff := cmp.Diff(queuesOf(prompt.state), queuesOf(late.state)); diff != "" || prompt.stored != late.stored {
 			t.Fatalf("seed %d: %d messages are stored, want %d, and the queues differ by:\n%s", seed, late.stored, prompt.stored, diff)
+		}
+		all := outcome.Query{Limit: math.MaxInt32}
+		stillRetained := cmpopts.IgnoreFields(outcome.Outcome{}, "Uncertain") // it depends on when the row closes
+		if diff := cmp.Diff(prompt.ledger.Query(all), late.ledger.Query(all), stillRetained); diff != "" {
+			t.Fatalf("seed %d: the outcomes differ by:\n%s", seed, diff)
 		}
 	}
 	if deferred == 0 {

@@ -152,6 +152,9 @@ func randomRecord(r *rand.Rand, st *state) record {
 		x.kind = kindSetQuotas
 		x.quotas = &[]store.QuotaChange{{Number: s.number, Claim: s.claimed, Quota: quota}}
 	}
+	if st.tracksMessages() {
+		trackRandomly(r, st, &x, m, id)
+	}
 	return x
 }
 
@@ -182,6 +185,9 @@ func TestReplicasAgree(t *testing.T) {
 			}
 			if a, b := steady.apply(h, records), restarting.apply(h, records); !slices.Equal(a, b) {
 				t.Fatalf("seed %d, block %d: records fail as %v on one node, and as %v on another", seed, steady.position, a, b)
+			}
+			if err := steady.checkLedger(); err != nil {
+				t.Fatalf("seed %d, block %d: %v", seed, i, err)
 			}
 			if r.IntN(20) == 0 {
 				restarting.restart(t)
