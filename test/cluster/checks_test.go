@@ -194,3 +194,37 @@ func TestMissingRevision(t *testing.T) {
 	_, err := o.preparePrevious()
 	wantError(t, "named by the user", err, "cannot find the revision")
 }
+
+func TestOutcomes(t *testing.T) {
+	for _, c := range []struct {
+		name     string
+		got      string // the member that has received the command
+		outcomes []outcome
+		want     string
+	}{
+		{"acknowledged", "crew1", []outcome{{Client: "crew1", State: "acknowledged"}}, ""},
+		{"missing", "crew1", nil, "no outcome for crew"},
+		{"by another member", "crew2", []outcome{{Client: "crew1", State: "acknowledged"}}, "called acknowledged"},
+		{"twice", "crew1", []outcome{{Client: "crew1", State: "acknowledged"}, {Client: "crew2", State: "acknowledged"}}, "two outcomes"},
+		{"withdrawn too late", "crew2", []outcome{{Client: "crew1", State: "dropped", Reason: "withdrawn"}}, "called dropped"},
+		{"uncertain", "crew2", []outcome{{Client: "crew1", State: "dropped", Reason: "withdrawn", Uncertain: true}}, ""},
+		{"without a cause", "", []outcome{{Client: "crew1", State: "dropped", Reason: "unknown"}}, "nothing has caused"},
+	} {
+		x := newCommands()
+		x.confirm(x.send())
+		x.receive("1", c.got)
+		all := append(c.outcomes, outcome{Client: display, State: "sent"})
+		for _, id := range []string{pump, valve, sleeper} {
+			all = append(all, outcome{Client: id, State: "dropped", Reason: "withdrawn"})
+		}
+		var err error
+		for i := range all {
+			all[i].Correlation = "1"
+			err = cmp.Or(err, x.learn(all[i]))
+		}
+		wantError(t, c.name, cmp.Or(err, x.checkTrue(), x.checkListed("n1", all)), c.want)
+		if c.want == "" {
+			wantError(t, c.name, x.checkListed("n1", all[1:]), "lacks 1 of 5")
+		}
+	}
+}

@@ -38,6 +38,7 @@ func (s *suite) startClients() {
 	guest.forbidden = 2 // see rules
 	s.subscribe(device{id: "guest", version: packet.V5, guest: true}, "stream/#", guest, 0)
 	s.startFarEnds()
+	s.startCommands()
 	watcher := device{id: "watcher", version: packet.V5}
 	s.listen(watcher, presenceFilter, func(m *client.Received) error { return s.presence.receive(m.Payload) })
 	group := s.ledger.addReader("the shared subscription", len(versions))
@@ -81,13 +82,17 @@ func (l *ledger) receiveText(r *reader, member int, topic, payload string) error
 
 // listen connects a device and subscribes. The run fails if judge returns an error.
 func (s *suite) listen(d device, filter string, judge func(*client.Received) error) *client.Client {
+	return s.listenWith(d, client.Filter(filter, 2), judge)
+}
+
+func (s *suite) listenWith(d device, sub client.Subscription, judge func(*client.Received) error) *client.Client {
 	c := s.connect(d)
 	if c == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(s.ctx, s.o.patience)
 	defer cancel()
-	if _, err := c.Subscribe(ctx, func(m *client.Received) { s.check(judge(m)) }, client.Filter(filter, 2)); err != nil {
+	if _, err := c.Subscribe(ctx, func(m *client.Received) { s.check(judge(m)) }, sub); err != nil {
 		s.fail(fmt.Errorf("subscribe %s: %w", d.id, err))
 	}
 	return c

@@ -20,6 +20,9 @@
 //
 // The presence messages of each client alternate. At the end a subscriber and each node know who is online.
 //
+// Tracked commands go to five recipients, and those that wait are withdrawn every few seconds. At the end each confirmed
+// command has one true outcome for each recipient, which was published and which each node lists.
+//
 // The faults in absence.go, backlog.go, forwards.go, heavy.go and membership.go make further checks. "two-dead" happens
 // only with -nodes 5.
 //
@@ -31,7 +34,7 @@
 // The faults in damage.go spoil each kind of file on a node that a majority needs. "power-cut" discards what all nodes
 // have written without a sync, which SIGKILL does not. It needs root, mkfs.ext4 and loop devices.
 //
-// Start with suite.go and faults.go. ledger.go and owners.go judge what the clients have seen.
+// Start with suite.go and faults.go. ledger.go, owners.go and outcomes.go judge what the clients have seen.
 package main
 
 import (

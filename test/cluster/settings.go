@@ -27,7 +27,7 @@ const rules = `rules:
   - {deny: subscribe, users: [guest], topics: [stream/0, stream/1]}
   - {allow: subscribe, users: [guest], topics: ["stream/#"]}
   - {allow: both, users: [device], topics: ["#"]}
-  - {allow: subscribe, users: [device], topics: ["$SYS/clients/+"]}
+  - {allow: subscribe, users: [device], topics: ["$SYS/clients/+", "$outcomes/#"]}
   - {allow: both, anonymous: true, topics: ["#", "$SYS/#"]} # for package roster
 `
 
@@ -38,6 +38,12 @@ sinks:
   - {name: hook, topics: ["stream/#"], http: {url: "http://%s/", batch: true, json: {topic: topic, payload: text}}}
 history:
   topics: ["stream/#"]
+`
+
+// tracking is added to that file for the nodes that run the current version. The ledger keeps all outcomes of a long run.
+const tracking = `messages:
+  - {topics: [` + commandTopic + `], track: true}
+outcomes: {max_size: 1GiB}
 `
 
 func login(o client.Options) client.Options {
@@ -56,6 +62,7 @@ func (s *suite) writeSettings() {
 	s.check(os.WriteFile(s.file("policy.yaml"), []byte(rules), 0o600))
 	config := fmt.Appendf(nil, forwards, s.far.address(), deviceUser, password, s.hookAddress())
 	s.check(os.WriteFile(s.file("forwards.yaml"), config, 0o600))
+	s.check(os.WriteFile(s.file("tracking.yaml"), append(config, tracking...), 0o600))
 }
 
 // arguments returns the command line of a broker.
@@ -65,9 +72,11 @@ func (s *suite) arguments(n *node) []string {
 		"--queue-max-messages", fmt.Sprint(n.queueLimit), "--disk-min-free", fmt.Sprint(minFree>>20, "MiB"),
 	}
 	if n == s.spare || slices.Contains(s.nodes, n) {
-		args = slices.Concat(args, s.userFlags, []string{"--config", s.file("forwards.yaml")})
-		if n.program == s.o.program { // the previous version may lack the setting
-			args = append(args, "--sys-clients")
+		args = append(args, s.userFlags...)
+		if n.program == s.o.program {
+			args = append(args, "--config", s.file("tracking.yaml"), "--sys-clients")
+		} else { // the previous version may lack these settings
+			args = append(args, "--config", s.file("forwards.yaml"))
 		}
 	}
 	// These come later, so they override those in userFlags.

@@ -36,6 +36,7 @@ type suite struct {
 	wills     *wills
 	beacons   *beacons
 	presence  *presence
+	commands  *commands
 	bridged   *reader // at the far end of the bridge
 	hook      webhook
 	testators int // clients with wills so far
@@ -50,6 +51,7 @@ type suite struct {
 
 func newSuite(o options) *suite {
 	s := &suite{o: o, size: o.nodes, wills: newWills(), presence: newPresence("the watcher"), rng: rand.New(rand.NewPCG(o.seed, 0))}
+	s.commands = newCommands()
 	s.ctx, s.fail = context.WithCancelCause(context.Background())
 	for i := 1; i <= o.nodes; i++ {
 		n := newNode(o, i)
@@ -118,6 +120,7 @@ func (s *suite) run() error {
 	fmt.Printf("passed in %v: %s\n", time.Since(began).Round(time.Second), s.ledger.summary())
 	fmt.Printf("%d connections, %d deliveries at QoS 0, %d wills\n", s.connections.Load(), s.beacons.count(), s.wills.count())
 	fmt.Printf("each history and both far ends have all messages; the presence of %d clients is true\n", s.presence.count())
+	fmt.Println(s.commands.summary())
 	fmt.Printf("%d owners of the contended session, one at a time\n", s.owners.count())
 	return nil
 }
@@ -167,6 +170,7 @@ func (s *suite) checkRecovery() {
 	})
 	s.check(s.owners.check())
 	s.verify()
+	s.awaitTracking()
 	s.checkAgreement()
 }
 
@@ -185,6 +189,7 @@ func (s *suite) finish() {
 	s.await(func() error { return s.ledger.checkComplete(mark) })
 	s.checkRecords(mark)
 	s.checkPresence()
+	s.checkOutcomes()
 	s.check(s.owners.check())
 	s.verify()
 }
