@@ -1,7 +1,6 @@
 package replicated
 
 import (
-	"cmp"
 	"encoding/binary"
 	"hash/crc32"
 
@@ -167,7 +166,7 @@ type record struct {
 
 	tracking  *store.Tracking  // only its head and its limit are stored
 	isOutcome bool             // see store.Inbound
-	fate      outcome.Fate     // of a delivery; see answer
+	fate      outcome.Fate     // of a delivery; zero in an acknowledgement
 	row       *outcome.Key     // of a direct delivery
 	rows      *outcome.Garbage // the rows and heads of the ledger that it names
 
@@ -179,11 +178,6 @@ type record struct {
 	replaces uint64   // the epoch of the connection that a claim will evict; only its writer knows this
 
 	onlyHistories bool // a result: nothing else subscribes to the message; it is not stored
-}
-
-// answer returns the fate that a record of kindAck or kindPubrec gives its message.
-func (r *record) answer() outcome.Fate {
-	return cmp.Or(r.fate, outcome.Fate{State: outcome.Acknowledged})
 }
 
 func (c *codec) record(r *record) {

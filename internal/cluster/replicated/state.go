@@ -398,7 +398,7 @@ func (st *state) applyToSession(s *session, r *record) {
 	case kindPubrec:
 		st.settleDrop(s, r.serial, true)
 		if f, ok := s.inflight[r.serial]; ok {
-			st.closeCopy(s, f.message, r.answer())
+			st.closeAnswered(s, f.message, r)
 			st.unreference(f.message)
 			s.inflight[r.serial] = flight{id: f.id, rank: f.rank}
 		}
@@ -406,7 +406,7 @@ func (st *state) applyToSession(s *session, r *record) {
 		st.settleDrop(s, r.serial, true)
 		m := st.take(s, r.serial).message
 		s.acknowledged(m)
-		st.closeCopy(s, m, r.answer())
+		st.closeAnswered(s, m, r)
 		st.unreference(m)
 	case kindSettleDrops:
 		s.unsettledDrops -= uint32(min(r.serial, uint64(s.unsettledDrops)))

@@ -1,6 +1,7 @@
 package replicated
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/myelin-mqtt/myelin/internal/core/event"
@@ -140,6 +141,13 @@ func (st *state) closeCopy(s *session, m *message, f outcome.Fate) {
 	if st.isTracked(m) {
 		st.work += rowWork
 		st.ledger.Settle(s.copyOf(m), f)
+	}
+}
+
+// closeAnswered is closeCopy for a record of kindAck or kindPubrec.
+func (st *state) closeAnswered(s *session, m *message, r *record) {
+	if len(st.tracked) > 0 { // this saves other traffic the rest
+		st.closeCopy(s, m, cmp.Or(r.fate, outcome.Fate{State: outcome.Acknowledged}))
 	}
 }
 
