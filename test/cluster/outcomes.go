@@ -247,7 +247,7 @@ func (s *suite) checkOutcomes() {
 	s.await(s.commands.checkTrue)
 	for _, n := range s.nodes {
 		s.await(func() error {
-			listed, err := list[outcome](s, n, "message", "outcomes", "--filter", commandTopic, "--json")
+			listed, err := list[outcome](s, n, "message", "outcomes", "--filter", commandTopic, "--limit", "0", "--json")
 			if err != nil {
 				return err
 			}
