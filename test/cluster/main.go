@@ -20,8 +20,8 @@
 //
 // The presence messages of each client alternate. At the end a subscriber and each node know who is online.
 //
-// Tracked commands go to five recipients, and those that wait are withdrawn every few seconds. At the end each confirmed
-// command has one true outcome for each recipient, which was published and which each node lists.
+// Tracked commands go to five recipients, and those that wait are withdrawn every few seconds. At the end each
+// confirmed command has one true outcome for each recipient, which was published and which each node lists.
 //
 // The faults in absence.go, backlog.go, forwards.go, heavy.go and membership.go make further checks. "two-dead" happens
 // only with -nodes 5.

@@ -40,7 +40,7 @@ history:
   topics: ["stream/#"]
 `
 
-// tracking is added to that file for the nodes that run the current version. The ledger keeps all outcomes of a long run.
+// tracking is added to that file for the nodes that run the current version. The ledger has room for a long run.
 const tracking = `messages:
   - {topics: [` + commandTopic + `], track: true}
 outcomes: {max_size: 1GiB}

@@ -261,6 +261,14 @@ func (c *codec) record(r *record) {
 		list(c, &r.subs, (*codec).sub)
 	case kindUnsubscribe, kindDeleteRetained:
 		list(c, &r.filters, (*codec).text)
+	default:
+		c.deliveryRecord(r)
+	}
+}
+
+// deliveryRecord writes or reads the fields of the records that follow deliveries and their outcomes.
+func (c *codec) deliveryRecord(r *record) {
+	switch r.kind {
 	case kindQueueRetained:
 		c.text(&r.name)
 		c.options(&r.options)

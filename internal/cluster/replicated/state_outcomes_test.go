@@ -162,11 +162,12 @@ func TestFatesOfTrackedMessages(t *testing.T) {
 			x.do("a", 0, command, record{kind: kindSent, epoch: sent, id: 1, options: deliveryOptions{qos: 1}})
 			x.do("a", 0, record{kind: kindDetach, epoch: queued}, record{kind: kindDetach, epoch: sent})
 		}},
-		{"QoS 0", "away: dropped offline, crashed: dropped broker failed uncertain, got: sent, left: dropped offline uncertain", func(x *stepper) {
+		{"QoS 0", "away: dropped offline, got: sent, left: dropped offline uncertain, " +
+			"lost: dropped broker failed uncertain", func(x *stepper) {
 			x.absent("away", "t")
 			x.connected("a", "got", "t")
 			left := x.connected("a", "left", "t")
-			x.connected("c", "crashed", "t")
+			x.connected("c", "lost", "t")
 			x.do("a", 0, atMostOnce)
 			sent := record{kind: kindSettleDirect, row: &outcome.Key{ID: idOf(1), Client: "got"}, fate: outcome.Fate{State: outcome.Sent}}
 			x.do("a", 0, sent, record{kind: kindDetach, epoch: left, expiry: neverExpires})
