@@ -61,6 +61,7 @@ func TestOutcomesOutlastTheFailureOfANode(t *testing.T) {
 		b.must(b.track(1, text("command")))
 		done.expect("command")
 		b.must(b.track(2, packet.Message{}))
+		synctest.Wait() // a node delivers only what it has applied
 		a.SettleDirect(idOf(2), "done", outcome.Fate{State: outcome.Sent})
 		expectFates(1, "done: acknowledged, open: waiting", a, b, c)
 		if !a.PublishesOutcomes() || b.PublishesOutcomes() || signals.Load() > 0 {
