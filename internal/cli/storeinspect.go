@@ -93,6 +93,9 @@ func printSummary(w io.Writer, dir string, s disk.Summary) {
 	fmt.Fprintf(w, "QoS 2: %s of publishers, %s in flight to clients\n",
 		phrase.Count(s.Inbound, "identifier"), phrase.Count(s.Outbound, "message"))
 	fmt.Fprintf(w, "%s with %d bytes\n", phrase.Count(s.Retained, "retained message"), s.RetainedBytes)
+	if s.Tracked > 0 {
+		fmt.Fprintf(w, "%s with %s\n", phrase.Count(s.Tracked, "tracked message"), phrase.Count(s.Outcomes, "recipient"))
+	}
 	if s.Records+s.AuditEntries > 0 {
 		fmt.Fprintf(w, "catalog: %s, and an audit trail of %s\n",
 			phrase.Count(s.Records, "record"), phrase.Count(s.AuditEntries, "change"))
@@ -118,6 +121,8 @@ func storeDumpCommand(p Process) *cobra.Command {
 			"  session   a session: subscriptions, expiry, will, QoS 2 state, size of its queue\n" +
 			"  queued    a message queued for a session, or in flight to its client\n" +
 			"  retained  a retained message\n" +
+			"  tracked   a tracked message; only with the sessions and queues of all clients\n" +
+			"  outcome   what became of that message for one recipient\n" +
 			"  catalog   a stored user, role, token or key, or an audit entry; only with --secrets\n" +
 			"  fault     unreadable data, also reported on standard error; the exit code is then 1\n" +
 			"  begin     the first line of a full dump\n" +

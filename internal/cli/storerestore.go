@@ -55,6 +55,10 @@ func restore(ctx context.Context, dir string, dump io.Reader, out, notes io.Writ
 	_, err = fmt.Fprintf(out, "%s: restored %s with %s, %s queued %s, and %s\n", dir,
 		phrase.Count(n.Sessions, "session"), phrase.Count(n.Subscriptions, "subscription"),
 		phrase.Count(n.Messages, "message"), phrase.Count(n.Queued, "time"), phrase.Count(n.Retained, "retained message"))
+	if n.Tracked > 0 && err == nil {
+		_, err = fmt.Fprintf(out, "%s: restored the outcomes of %s; those that waited at the time of the dump are delivered again\n",
+			dir, phrase.Count(n.Tracked, "tracked message"))
+	}
 	if n.Records > 0 && err == nil {
 		_, err = fmt.Fprintf(out, "%s: restored %s of the catalog; users and tokens that were revoked after the dump are valid again\n",
 			dir, phrase.Count(n.Records, "record"))

@@ -15,7 +15,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Parts selects what Dump yields.
+// Parts selects what Dump yields. The sessions and queues of all clients come with the ledger of tracked messages.
 type Parts struct {
 	Sessions, Queues, Retained, Catalog bool
 	// ClientID limits Sessions and Queues to one client. "" means all.
@@ -107,13 +107,14 @@ type QueuedLine struct {
 	Shared          bool         `json:"shared,omitempty"` // it matched a shared subscription
 	Group           uint32       `json:"group,omitempty"`  // a checksum of that subscription
 	SubscriptionIDs []uint32     `json:"subscription_ids,omitempty"`
-	Stamp           *store.Stamp `json:"stamp,omitempty"` // if a forward gets the message
+	Stamp           *store.Stamp `json:"stamp,omitempty"` // if a forward gets the message, or it is tracked
 	MessageLine
 }
 
 // RetainedLine is a retained message.
 type RetainedLine struct {
-	Type string `json:"type"` // "retained"
+	Type  string       `json:"type"`            // "retained"
+	Stamp *store.Stamp `json:"stamp,omitempty"` // if the message is tracked
 	MessageLine
 }
 
@@ -173,9 +174,10 @@ func (v *View) messageLine(m *packet.Publish) MessageLine {
 	return l
 }
 
-// Dump yields the contents of the store: a SessionLine for each session, a QueuedLine for each queued message of each
-// session, a RetainedLine for each retained message, a CatalogLine for each row of the catalog, and a FaultLine for
-// each record that cannot be read. The dump continues after a damaged record.
+// Dump yields the contents of the store: a SessionLine for each session, a TrackedLine and OutcomeLines for each
+// tracked message, a QueuedLine for each queued message of each session, a RetainedLine for each retained message, a
+// CatalogLine for each row of the catalog, and a FaultLine for each record that cannot be read. The dump continues
+// after a damaged record.
 func (v *View) Dump(ctx context.Context, parts Parts, yield func(line any) error) error {
 	d := &dumper{View: v, ctx: ctx, parts: parts, yield: yield, reported: map[string]bool{}}
 	err := d.run()
@@ -216,6 +218,11 @@ func (d *dumper) run() error {
 			return err
 		}
 	}
+	if d.parts.Sessions && d.parts.Queues && d.parts.ClientID == "" {
+		if err := d.ledger(); err != nil {
+			return err
+		}
+	}
 	if d.parts.Queues {
 		q := queueDumper{dumper: d, to: map[uint64][]addressee{}}
 		if err := d.all('m', q.record); err != nil {
@@ -236,8 +243,19 @@ func (d *dumper) run() error {
 		if err != nil {
 			return err
 		}
-		return d.emit(&RetainedLine{"retained", d.messageLine(m)})
+		return d.emit(&RetainedLine{Type: "retained", Stamp: RetainedStamp(m), MessageLine: d.messageLine(m)})
 	})
+}
+
+// RetainedStamp returns the stamp that a retained message keeps in another store, or nil. Only a tracked message keeps
+// one, so that its later subscribers get outcomes.
+func RetainedStamp(m *packet.Publish) *store.Stamp {
+	if !store.IsTracked(m) {
+		return nil
+	}
+	stamp, _ := store.ParseStamp(m.Note())
+	stamp.Position = 0
+	return &stamp
 }
 
 // yieldError is an error returned by yield. It ends the dump.

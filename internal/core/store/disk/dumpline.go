@@ -118,6 +118,10 @@ func parseLine(text []byte) (line any, err error) {
 		line = new(QueuedLine)
 	case "retained":
 		line = new(RetainedLine)
+	case "tracked":
+		line = new(TrackedLine)
+	case "outcome":
+		line = new(OutcomeLine)
 	case "catalog":
 		line = new(CatalogLine)
 	case "fault":

@@ -278,6 +278,8 @@ func (v *View) describeRange(from, to []byte) string {
 		return fmt.Sprintf("from %s to %s", catalogdb.Describe(from), catalogdb.Describe(to))
 	case from[0] == 'r':
 		return fmt.Sprintf("retained messages from topic %q to %q", from[1:], to[1:])
+	case from[0] == ledgerPrefix:
+		return "tracked messages and their outcomes"
 	case len(from) < 9 || len(to) < 9:
 	case from[0] == 'm':
 		return fmt.Sprintf("messages %d to %d", sidOf(from), sidOf(to))

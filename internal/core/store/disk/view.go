@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/myelin-mqtt/myelin/internal/core/outcome"
 	"github.com/myelin-mqtt/myelin/internal/core/store/catalogdb"
 )
 
@@ -311,6 +312,8 @@ func (v *View) describe(key []byte) string {
 		return catalogdb.Describe(key)
 	case k == 'r':
 		return fmt.Sprintf("retained message of %q", key[1:])
+	case k == ledgerPrefix && len(key) > 1+len(outcome.ID{}):
+		return describeLedgerKey(key[1:])
 	case k == 's' && len(key) == 9:
 		return of()
 	case k == 'a' && len(key) == 9:
