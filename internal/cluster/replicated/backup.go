@@ -206,6 +206,9 @@ func dump(ctx context.Context, db pebble.Reader, node string, wall time.Time, yi
 		}
 		defer func() { err = errors.Join(err, (*rows).Close()) }()
 	}
+	if err := d.ledger(db); err != nil {
+		return err
+	}
 	if err := d.sessions(db); err != nil {
 		return err
 	}
@@ -229,6 +232,15 @@ func (d *dumper) emit(line any) error {
 		return err
 	}
 	return d.yield(line)
+}
+
+// ledger yields the tracked messages and their outcomes.
+func (d *dumper) ledger(db pebble.Reader) error {
+	lines := disk.LedgerDumper{Yield: d.emit}
+	if err := eachRowWith(db, string(keyLedger), func(k, value []byte) error { return lines.Add(k[1:], value) }); err != nil {
+		return err
+	}
+	return lines.Flush()
 }
 
 func (d *dumper) second(at int64) int64 { return max(1, (at+d.offset)/1000) }
@@ -463,8 +475,9 @@ func (d *dumper) retained(k, value []byte) error {
 	if err != nil {
 		return err
 	}
+	stamp := disk.RetainedStamp(p)
 	if !store.IsImported(p) {
 		p = p.Keep(p.At) // without its stamp
 	}
-	return d.emit(&disk.RetainedLine{MessageLine: disk.MessageLine{Topic: string(k[1:]), Made: p}})
+	return d.emit(&disk.RetainedLine{Stamp: stamp, MessageLine: disk.MessageLine{Topic: string(k[1:]), Made: p}})
 }

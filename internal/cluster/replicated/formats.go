@@ -69,7 +69,7 @@ func (st *state) refuses(k kind) bool {
 		return st.format < format9
 	case kindDeleteRetained, kindSetQuotas, kindWithdraw:
 		return st.format < format14
-	case kindUnretain, kindAddDirect, kindSettleDirect, kindMarkPublished, kindPrune, kindHurry:
+	case kindUnretain, kindAddDirect, kindSettleDirect, kindMarkPublished, kindPrune, kindHurry, kindImportOutcomes, kindEndImport:
 		return st.format < format15
 	}
 	return false

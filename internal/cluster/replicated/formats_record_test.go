@@ -367,6 +367,8 @@ func (w *recorder) addEachNewKind() {
 		{kind: kindDeleteRetained, filters: []string{"a"}},
 		{kind: kindSetQuotas, quotas: &quotas},
 		{kind: kindWithdraw, name: "offline", withdrawal: new(withdrawal)},
+		{kind: kindImportOutcomes, entry: &outcome.Entry{Head: outcome.Head{ID: idOf(9)}, Rows: []outcome.Row{{Client: "gone"}}}},
+		{kind: kindEndImport, row: &outcome.Key{ID: idOf(9), Client: "gone"}, fate: outcome.Drop(outcome.Unknown, true)},
 	} {
 		w.add("n2", 1, x)
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/myelin-mqtt/myelin/internal/core/outcome"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -15,8 +16,8 @@ import (
 // block of the log.
 const importers = 64
 
-// Import adds the sessions and retained messages of a single broker's store to the cluster, and empties the queues of
-// that store. now is the store's time in Unix seconds. Existing data in the cluster is not overwritten, so an
+// Import adds the sessions, retained messages and outcomes of a single broker's store to the cluster, and empties the
+// queues of that store. now is the store's time in Unix seconds. Existing data in the cluster is not overwritten, so an
 // interrupted import can be repeated with a fresh copy of the store. skipped lists the client identifiers that already
 // had a session.
 func (e *Engine) Import(ctx context.Context, from store.Engine, now int64) (skipped []string, err error) {
@@ -41,6 +42,11 @@ func (e *Engine) Import(ctx context.Context, from store.Engine, now int64) (skip
 			return nil, err
 		}
 		sessions = slices.Delete(sessions, i, i+1)
+	}
+	x := &importer{e: e, ctx: ctx, from: from, now: now}
+	held, err := x.holdRows()
+	if err != nil {
+		return nil, err
 	}
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
@@ -68,7 +74,6 @@ func (e *Engine) Import(ctx context.Context, from store.Engine, now int64) (skip
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
-	x := &importer{e: e, ctx: ctx, from: from, now: now}
 	for i, detached := 0, 0; i < len(sessions); i++ {
 		if x.epoch = epochs[i]; x.epoch != 0 {
 			detached++
@@ -78,8 +83,10 @@ func (e *Engine) Import(ctx context.Context, from store.Engine, now int64) (skip
 	x.epoch = 0
 	// After the sessions, which may have to learn that clients are offline. x keeps the error.
 	_ = x.retained(store.AllPresence)
+	skipped = slices.DeleteFunc(existing, func(id string) bool { return id == "" })
+	x.completeLedger(held, skipped)
 	x.add(record{kind: kindRelayed}, true) // changes nothing, but waits for all earlier records
-	return slices.DeleteFunc(existing, func(id string) bool { return id == "" }), x.err
+	return skipped, x.err
 }
 
 // CheckImportSize returns an error if the rules of the cluster have no room for the messages of a single broker.
@@ -161,9 +168,7 @@ func (x *importer) add(r record, wait bool) {
 	if r.msg != nil {
 		r.age = x.age(int64(r.msg.At))
 		x.bytes += len(r.msg.Bytes())
-		if r.msg.Note() != nil && !x.stamps && !store.IsImported(r.msg) {
-			r.msg = r.msg.Keep(r.msg.At)
-		}
+		r.msg = x.restamped(r.msg)
 	}
 	switch {
 	case x.err != nil:
@@ -173,6 +178,20 @@ func (x *importer) add(r record, wait bool) {
 	default:
 		x.err = x.e.writer.add(r, nil, 0)
 	}
+}
+
+// restamped returns a message with as much of its stamp as the cluster needs. Without outcomes, that is nothing that an
+// older node could not read.
+func (x *importer) restamped(m *packet.Publish) *packet.Publish {
+	stamp, hasStamp := store.ParseStamp(m.Note())
+	switch isTracked := store.IsTracked(m); {
+	case !hasStamp, store.IsImported(m), x.stamps && !isTracked, isTracked && x.from.Ledger().Knows(stamp.ID):
+		return m
+	case x.stamps:
+		stamp.ID = outcome.ID{}
+		return stamp.On(m)
+	}
+	return m.Keep(m.At)
 }
 
 func (x *importer) age(second int64) int64 { return 1000 * max(0, x.now-second) }

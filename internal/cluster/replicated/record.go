@@ -125,6 +125,8 @@ const (
 	kindMarkPublished
 	kindPrune
 	kindHurry // a query waits for the pending broadcasts
+	kindImportOutcomes
+	kindEndImport // of a waiting row; see outcome.Ledger.EndImport
 )
 
 // claimMode says what a claim does if the session exists.
@@ -169,6 +171,7 @@ type record struct {
 	fate      outcome.Fate     // of a delivery; zero in an acknowledgement
 	row       *outcome.Key     // of a direct delivery
 	rows      *outcome.Garbage // the rows and heads of the ledger that it names
+	entry     *outcome.Entry   // is imported
 
 	relayed progress
 	part    []byte // of the large record that its writer has numbered serial
@@ -289,6 +292,13 @@ func (c *codec) deliveryRecord(r *record) {
 	case kindAddDirect, kindSettleDirect:
 		c.rowKey(pointee(c, &r.row))
 		if r.kind == kindSettleDirect {
+			c.fate(&r.fate)
+		}
+	case kindImportOutcomes:
+		c.ledgerEntry(pointee(c, &r.entry))
+	case kindEndImport:
+		c.rowKey(pointee(c, &r.row))
+		if c.more(r.fate.State != outcome.Waiting) {
 			c.fate(&r.fate)
 		}
 	case kindMarkPublished, kindPrune:

@@ -344,6 +344,8 @@ func (st *state) apply(r *record) error {
 		st.prune(*r.rows)
 	case kindHurry:
 		st.hurryRound()
+	case kindImportOutcomes, kindEndImport:
+		st.importOutcomes(r)
 	case kindImportRetained:
 		st.importRetained(r)
 	case kindOnline:
@@ -392,7 +394,7 @@ func (st *state) applyToSession(s *session, r *record) {
 	case kindImportMessage:
 		m := st.newMessage(r.msg, st.now-r.age)
 		st.push(s, m, r.options)
-		st.openCopy(s, m)
+		st.rejoinRow(s, m)
 	case kindSent:
 		st.sent(s, r.serial, r.id, r.rank, r.options.qos)
 	case kindPubrec:

@@ -228,7 +228,7 @@ func (st *state) strayCopies() (count int) {
 	if len(st.tracked) == 0 && st.ledger.Usage().Pinned == 0 {
 		return 0
 	}
-	exists := map[outcome.Copy]bool{}
+	exists := map[outcome.Copy]bool{{}: true} // the zero copy holds a row during an import
 	for _, s := range st.byNumber {
 		if s.node != nil {
 			exists[s.directCopy()] = true
