@@ -35,7 +35,7 @@ func Flags(dir string) ([]string, error) {
 	flags := []string{
 		"--identity-enabled", "--authentication-methods", "anonymous", "--authentication-slow-down", "0", "--authorization-policy", file,
 	}
-	return flags, os.WriteFile(file, []byte(`rules: [{allow: both, anonymous: true, topics: ["#", "$SYS/#"]}]`), 0o600)
+	return flags, os.WriteFile(file, []byte(`rules: [{allow: both, anonymous: true, topics: ["#", "$SYS/#", "$outcomes/#"]}]`), 0o600)
 }
 
 // Node is a broker that may be down.

@@ -21,13 +21,14 @@ const (
 	session                 // an acknowledged session is missing, or an ended one is present
 	retention               // a retained message older than the last acknowledged one, or none
 	subscribed              // a subscription that did not come or go as acknowledged
+	untrue                  // an outcome of a tracked message that is missing, wrong, or not the only one
 	protocol                // an answer that the standard does not allow, a connection that the broker ended
 	faults
 )
 
 func (f fault) String() string {
 	return [faults]string{"lost", "duplicated at QoS 2", "out of order", "never sent, or damaged", "sessions wrong",
-		"retained messages wrong", "subscriptions wrong", "protocol"}[f]
+		"retained messages wrong", "subscriptions wrong", "outcomes wrong", "protocol"}[f]
 }
 
 // examples is how many faults of a kind are reported in full. All of them are counted.
@@ -47,6 +48,8 @@ type ledger struct {
 	told    [faults][]string
 	resumed int // sessions that were resumed as expected
 	receipt int // receipts of any kind; grows as long as something comes
+
+	outcomes outcomes
 }
 
 type stream struct {
@@ -77,7 +80,7 @@ type pair struct {
 	disorders int
 }
 
-func newLedger() *ledger { return &ledger{pairs: map[[2]int]*pair{}} }
+func newLedger() *ledger { return &ledger{pairs: map[[2]int]*pair{}, outcomes: newOutcomes()} }
 
 // addStream makes a stream and returns its number.
 func (g *ledger) addStream(topic string, qos packet.QoS, retain bool, erases func(uint64) bool) int {
@@ -200,14 +203,14 @@ func (g *ledger) present() {
 	g.resumed++
 }
 
-// missing returns the number of outstanding deliveries, and of receipts so far.
+// missing returns the number of outstanding deliveries and outcomes, and of receipts so far.
 func (g *ledger) missing() (owed, receipts int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for key, p := range g.pairs {
 		owed += len(g.streams[key[1]].acked.without(p.got))
 	}
-	return owed, g.receipt
+	return owed + len(g.unsettled()), g.receipt
 }
 
 // window returns the valid range for a stream's retained message: the highest acknowledged and the highest sent number.
@@ -233,6 +236,9 @@ func (g *ledger) close() {
 			g.fault(lost, "%s never got message %d of %s, sent at QoS %d in round %d and acknowledged",
 				g.readers[key[0]].name, seq, s.topic, s.qos, s.roundOf(seq))
 		}
+	}
+	for _, command := range g.unsettled() {
+		g.fault(untrue, "some reader has no outcome for %s", command)
 	}
 }
 
@@ -296,6 +302,8 @@ func (s *set) add(n uint64) bool {
 	(*s)[n/64] |= bit
 	return fresh
 }
+
+func (s set) has(n uint64) bool { return n/64 < uint64(len(s)) && s[n/64]&(1<<(n%64)) != 0 }
 
 // without lists what is in s and not in t.
 func (s set) without(t set) (list []uint64) {

@@ -7,6 +7,8 @@
 // subscriber must have every acknowledged message, in the order of its publisher and topic, and those of QoS 2 exactly
 // once. The exit code is 0 if so.
 //
+// Some messages are tracked. Each must get one true outcome for each subscriber (outcomes.go).
+//
 // Data that was written but not synced survives SIGKILL. So the store's tests, which simulate power cuts, prove that an
 // acknowledged message is on the disk. This command tests the shipped program with real sockets and files.
 //

@@ -115,6 +115,16 @@ func (p *program) start(round int) (*process, error) {
 	return r, nil
 }
 
+func (p *program) data() string { return filepath.Join(p.dir, "data") }
+
+// check runs `myelin store check`, which also compares the outcomes of tracked messages with the queues.
+func (p *program) check(ctx context.Context) error {
+	if out, err := exec.CommandContext(ctx, p.path, "store", "check", p.data()).CombinedOutput(); err != nil {
+		return fmt.Errorf("check the data directory: %w\n%s", err, out)
+	}
+	return nil
+}
+
 func (p *program) logName() string { return filepath.Join(p.dir, "log") }
 
 // logTail returns the end of the program's log.

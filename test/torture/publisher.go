@@ -13,13 +13,14 @@ import (
 // their original order: the PUBLISH with DUP, or the PUBREL if PUBREC has arrived.
 type publisher struct {
 	client
-	live   []sending // taken at random
-	quiet  []sending // retained ones: one of them in each round of the broker
-	window int
-	rate   float64 // messages a second; 0: as many as the window allows
-	size   int     // bytes, on average
-	rng    *rand.Rand
-	stop   <-chan struct{} // no new messages any more
+	live    []sending // taken at random
+	quiet   []sending // retained ones: one of them in each round of the broker
+	tracked bool      // it names its messages in their correlation data
+	window  int
+	rate    float64 // messages a second; 0: as many as the window allows
+	size    int     // bytes, on average
+	rng     *rand.Rand
+	stop    <-chan struct{} // no new messages any more
 
 	mu   sync.Mutex
 	box  outbox
@@ -100,6 +101,9 @@ func (p *publisher) stream(id int) sending {
 
 func (p *publisher) write(l *link, s sending, e entry, dup bool) {
 	m := &packet.Message{Topic: s.topic, QoS: s.qos, Retain: s.retain}
+	if p.tracked {
+		m.Correlation = []byte(correlationOf(s.id, e.seq))
+	}
 	if s.erases == nil || !s.erases(e.seq) {
 		m.Payload = appendBody(nil, s.id, e.seq, e.size)
 	}

@@ -58,6 +58,10 @@ func (t *torture) report(out io.Writer) {
 	fmt.Fprintf(out, "retained messages checked: %d, wrong: %d\n", t.keeper.checked, g.counts[retention])
 	fmt.Fprintf(out, "subscriptions checked: %d, wrong: %d; sessions ended: %d; wills of killed connections: %d\n",
 		t.prober.probes, g.counts[subscribed], t.prober.ends, wills)
+	if x := &g.outcomes; !t.o.mosquitto {
+		fmt.Fprintf(out, "tracked messages: %d, outcomes: %d, repeated: %d, wrong: %d\n",
+			len(x.settled), len(x.heard), x.repeats, g.counts[untrue])
+	}
 	if t.roster != nil {
 		fmt.Fprintln(out, t.roster)
 	}

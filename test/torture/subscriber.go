@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/topic"
 )
 
 // presence determines when a subscriber is connected.
@@ -34,6 +35,7 @@ type subscriber struct {
 	qos    packet.QoS
 	filter string
 	habit  presence
+	audits bool // it gets outcomes, and has no reader
 	rng    *rand.Rand
 	in     inbox
 	held   []pendingAck // acknowledgements of a lazy one
@@ -43,7 +45,10 @@ type subscriber struct {
 type pendingAck struct {
 	kind packet.Type
 	id   uint16
+	code packet.Reason
 }
+
+func (a pendingAck) send(l *link) { l.send(&packet.Ack{Kind: a.kind, ID: a.id, Code: a.code}) }
 
 // subscribe creates the session and the subscription before the first kill.
 func (s *subscriber) subscribe(ctx context.Context, round int) error {
@@ -143,7 +148,7 @@ func (s *subscriber) stay(l *link) error {
 			return errLeft
 		}
 		for _, o := range s.held {
-			l.sendAck(o.kind, o.id)
+			o.send(l)
 		}
 		s.held = s.held[:0]
 	}
@@ -158,7 +163,7 @@ func (s *subscriber) handle(l *link, got packet.Packet) error {
 			return unexpected(p)
 		}
 		s.in.release(p.ID)
-		s.answer(l, packet.PUBCOMP, p.ID)
+		s.answer(l, pendingAck{kind: packet.PUBCOMP, id: p.ID})
 		return nil
 	}
 	return unexpected(got)
@@ -167,8 +172,13 @@ func (s *subscriber) handle(l *link, got packet.Packet) error {
 func (s *subscriber) take(l *link, p *packet.Publish) error {
 	switch p.QoS() {
 	case packet.AtLeastOnce:
-		s.w.ledger.receive(s.reader, p.Topic(), p.Payload())
-		s.answer(l, packet.PUBACK, p.ID)
+		ack := pendingAck{kind: packet.PUBACK, id: p.ID}
+		if s.audits {
+			s.w.ledger.hear(p.Payload())
+		} else if _, seq := s.w.ledger.receive(s.reader, p.Topic(), p.Payload()); topic.Match(commandTopics, string(p.Topic())) {
+			ack.code = rejection(s.v, p.QoS(), seq)
+		}
+		s.answer(l, ack)
 	case packet.ExactlyOnce:
 		stream, seq, err := parseBody(p.Payload())
 		if err == nil {
@@ -180,24 +190,24 @@ func (s *subscriber) take(l *link, p *packet.Publish) error {
 		if err != nil {
 			s.w.ledger.note(stranger, "%s: %v", s.id, err)
 		}
-		s.answer(l, packet.PUBREC, p.ID)
+		s.answer(l, pendingAck{kind: packet.PUBREC, id: p.ID})
 	default:
 		return unexpected(p)
 	}
 	return nil
 }
 
-func (s *subscriber) answer(l *link, kind packet.Type, id uint16) {
+func (s *subscriber) answer(l *link, ack pendingAck) {
 	if s.habit == lazy {
 		if _, _, final, _ := s.w.snapshot(); !final {
-			s.held = append(s.held, pendingAck{kind, id})
+			s.held = append(s.held, ack)
 			return
 		}
 		// Send the delayed acknowledgements first.
 		for _, o := range s.held {
-			l.sendAck(o.kind, o.id)
+			o.send(l)
 		}
 		s.held = s.held[:0]
 	}
-	l.sendAck(kind, id)
+	ack.send(l)
 }

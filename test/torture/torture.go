@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -49,7 +48,7 @@ func newTorture(o options, p *program) *torture {
 	t.prober = &prober{client: client{w: t.w, id: "prober", v: packet.V5}}
 	t.keeper = &keeper{w: t.w}
 	for i := range o.publishers {
-		t.addPublisher(i)
+		t.addPublisher(fmt.Sprint("p", i), []packet.Version{packet.V5, packet.V311}[i%2], o.rate/float64(o.publishers))
 	}
 	for i := range o.subscribers {
 		qos := packet.QoS(1 + i/int(habits)%2)
@@ -63,6 +62,9 @@ func newTorture(o options, p *program) *torture {
 	shared := t.ledger.addReader("the shared subscription", packet.ExactlyOnce, false)
 	for i, h := range []presence{always, flapping, flapping} {
 		t.addSubscriber(fmt.Sprintf("g%d", i), shared, packet.ExactlyOnce, h, "$share/g/torture/m/#")
+	}
+	if !o.mosquitto {
+		t.addCommander(shared + 1)
 	}
 	for _, p := range t.publishers {
 		for _, s := range p.live {
@@ -81,11 +83,26 @@ func newTorture(o options, p *program) *torture {
 	return t
 }
 
-// addPublisher makes publisher i and its streams.
-func (t *torture) addPublisher(i int) {
+// addCommander adds the publisher of tracked messages, and the auditor. All subscribers so far are its recipients.
+func (t *torture) addCommander(readers int) {
+	x := &t.ledger.outcomes
+	x.readers = readers
+	for _, s := range t.subscribers {
+		x.recipients[s.id] = recipient{s.reader, s.v}
+	}
+	p := t.addPublisher("commander", packet.V5, commandRate)
+	p.tracked = true
+	for _, s := range p.live {
+		x.streams = append(x.streams, s.id)
+	}
+	t.addSubscriber("auditor", -1, packet.AtLeastOnce, flapping, "$outcomes/#").audits = true
+}
+
+// addPublisher makes a publisher and its streams.
+func (t *torture) addPublisher(id string, v packet.Version, rate float64) *publisher {
 	p := &publisher{
-		client: client{w: t.w, id: fmt.Sprintf("p%d", i), v: []packet.Version{packet.V5, packet.V311}[i%2]},
-		window: t.o.window, rate: t.o.rate / float64(t.o.publishers), size: t.o.size,
+		client: client{w: t.w, id: id, v: v},
+		window: t.o.window, rate: rate, size: t.o.size,
 		rng: t.split(), stop: t.stop, wake: make(chan struct{}, 1), box: outbox{highest: uint16(2 * t.o.window)},
 	}
 	add := func(topic string, qos packet.QoS, retain bool, erases func(uint64) bool) sending {
@@ -96,13 +113,14 @@ func (t *torture) addPublisher(i int) {
 		return s
 	}
 	for n := range 4 {
-		p.live = append(p.live, add(fmt.Sprintf("torture/m/%d/%d", i, n), packet.QoS(1+n%2), n >= 2, nil))
+		p.live = append(p.live, add(fmt.Sprintf("torture/m/%s/%d", id, n), packet.QoS(1+n%2), n >= 2, nil))
 	}
 	for n := range 8 {
 		erases := func(seq uint64) bool { return seq%5 == 0 }
-		p.quiet = append(p.quiet, add(fmt.Sprintf("torture/r/%d/%d", i, n), packet.QoS(1+n%2), true, erases))
+		p.quiet = append(p.quiet, add(fmt.Sprintf("torture/r/%s/%d", id, n), packet.QoS(1+n%2), true, erases))
 	}
 	t.publishers = append(t.publishers, p)
+	return p
 }
 
 func (t *torture) addSubscriber(id string, reader int, qos packet.QoS, h presence, filter string) *subscriber {
@@ -150,7 +168,7 @@ func (t *torture) run(ctx context.Context, out io.Writer) (err error) {
 	clients.Go(func() { t.prober.run(ctx) })
 	clients.Go(func() { t.keeper.run(ctx) })
 	if t.o.users {
-		t.roster = roster.Start(ctx, 2*patience, roster.NewNode(filepath.Join(t.program.dir, "data"), t.program.addr))
+		t.roster = roster.Start(ctx, 2*patience, t.node())
 		defer func() { cancel(); t.roster.Stop() }()
 	}
 
@@ -177,11 +195,22 @@ func (t *torture) run(ctx context.Context, out io.Writer) (err error) {
 	return t.finish(ctx, &running)
 }
 
+// node returns the broker, for calls of its API.
+func (t *torture) node() roster.Node { return roster.NewNode(t.program.data(), t.program.addr) }
+
+// checkPeriod is the number of kills after which the data directory is checked.
+const checkPeriod = 5
+
 // again kills and restarts the broker. Sometimes it also kills it during the start.
 func (t *torture) again(ctx context.Context, running *process, round int) (*process, error) {
 	t.w.set(round-1, false)
 	if err := running.kill(); err != nil {
 		return nil, err
+	}
+	if round%checkPeriod == 0 && !t.o.mosquitto {
+		if err := t.program.check(ctx); err != nil {
+			return nil, err
+		}
 	}
 	t.prepare()
 	if round == t.o.kills-1 {
@@ -253,6 +282,13 @@ func (t *torture) finish(ctx context.Context, running **process) (err error) {
 	}
 	if err := t.drain(ctx); err != nil {
 		return err
+	}
+	if !t.o.mosquitto {
+		listed, err := listOutcomes(ctx, t.node())
+		if err != nil {
+			return fmt.Errorf("list the outcomes: %w", err)
+		}
+		t.ledger.compareListed(listed)
 	}
 	if err := t.keeper.check(ctx); err != nil {
 		return fmt.Errorf("read the retained messages: %w", err)
