@@ -32,6 +32,8 @@ func (p *player) act(c *client, parts []words) {
 		c.holds = true
 	case "unlucky":
 		p.meetFailure(c, w[1])
+	case "reject":
+		c.rejects = !c.rejects
 	case "slow":
 		c.slow = true
 	case "ack":
@@ -204,6 +206,7 @@ func (p *player) request(l *link, w words) *request {
 		l.send(&packet.Unsubscribe{ID: r.id, Filters: []string{w[1]}})
 	case "pub":
 		r.message = p.newMessage(l, w[1], w)
+		p.model.track(l, r, p.names)
 		l.sendMessage(r, false)
 		if r.message.qos == 0 {
 			l.answer(r.id, packet.Success)
@@ -254,6 +257,9 @@ func (p *player) newMessage(l *link, topic string, w words) *message {
 
 func (m *message) encode() packet.Message {
 	x := packet.Message{Topic: m.topic, QoS: m.qos, Retain: m.retain, Expiry: uint32(m.expiry), HasExpiry: m.expiry > 0}
+	if m.correlation != "" {
+		x.Correlation = []byte(m.correlation)
+	}
 	if m.name != "empty" {
 		x.Payload = padded(m.name, m.size)
 	}

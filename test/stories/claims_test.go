@@ -72,8 +72,15 @@ func (m *model) accept(l *link, r *request) {
 		return
 	}
 	first := len(m.claims)
+	if x.tracked && m.diskFull { // whatever its QoS
+		if x.qos > 0 && !refused {
+			m.fail("tracked on a full disk", "%s is accepted", x.name)
+		}
+		refused = true
+	}
 	m.publish(x, refused)
 	if !refused {
+		x.accepted = x.tracked
 		return
 	}
 	mine := m.claims[first:]
@@ -86,7 +93,7 @@ func (m *model) accept(l *link, r *request) {
 			return s.link == nil && m.overflows(s, c, time.Now())
 		}))
 	}
-	if !full && !(m.diskFull && (x.retain || len(mine) > 0 || (x.qos == 2 && l.session.expiry > 0))) {
+	if !full && !(m.diskFull && (x.tracked || x.retain || len(mine) > 0 || (x.qos == 2 && l.session.expiry > 0))) {
 		m.fail("refused without a reason", "%s is refused with %v, but no queue and no disk is full", x.name, r.code)
 	}
 	if !r.answered { // that is how 3.1.1 refuses

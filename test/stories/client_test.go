@@ -50,6 +50,7 @@ type client struct {
 	holds      bool
 	stalls     bool
 	slow       bool
+	rejects    bool
 	packetID   uint16
 	unreleased []*request   // its QoS 2 messages without a PUBCOMP
 	late       []packet.Ack // the PUBACKs that it still owed when a connection ended
@@ -270,6 +271,9 @@ func (l *link) acknowledgeLate(record func(event)) {
 func (l *link) acknowledge(n int, record func(event)) {
 	n = min(n, len(l.owed))
 	for i, a := range l.owed[:n] {
+		if l.rejects && l.version == packet.V5 && (a.Kind == packet.PUBACK || a.Kind == packet.PUBREC) {
+			a.Code = rejection
+		}
 		l.send(&a)
 		if a.Kind != packet.PUBREL {
 			record(event{kind: acknowledged, link: l, ack: a, behind: i})

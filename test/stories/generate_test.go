@@ -71,6 +71,7 @@ func generate(seed uint64) story {
 	s[0] += g.maybe("", 50, "unobserved")
 	s = g.addQuotas(s)
 	s = g.withWithdrawals(s)
+	s = g.withTracking(s)
 	for i := range s {
 		s[i] = format(parse(s[i]))
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/core/outcome"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -128,8 +129,8 @@ func (c *claim) levelsFor(s *session) []packet.QoS {
 	return c.levels
 }
 
-// account checks what has happened in a step, and then that nothing is overdue.
-func (m *model) account(events []event) {
+// account checks what has happened in a step, and then that nothing is overdue. listed has the outcomes at its end.
+func (m *model) account(events []event, listed, published []outcome.Outcome) {
 	m.elapse()
 	m.noteStranded()
 	for _, c := range m.claims {
@@ -164,6 +165,10 @@ func (m *model) account(events []event) {
 	for _, c := range m.claims {
 		m.checkOverdue(c)
 		c.stranded = false
+	}
+	if m.settings.has("track") {
+		m.noteFates(events)
+		m.checkOutcomes(listed, published)
 	}
 	m.sessions = slices.DeleteFunc(m.sessions, func(s *session) bool { return s.ended })
 	began := m.began
@@ -415,7 +420,8 @@ func (m *model) acknowledge(e event) {
 	if e.link.stalls {
 		e.link.ackedUnread = m.step
 	}
-	if e.ack.Kind != packet.PUBREC {
+	awaitsPubrel := e.ack.Kind == packet.PUBREC && !e.ack.Code.Failed()
+	if !awaitsPubrel {
 		delete(e.link.flying, e.ack.ID)
 	}
 	for _, c := range m.claims {
@@ -423,7 +429,7 @@ func (m *model) acknowledge(e event) {
 		case c.to != e.link.session || c.id != e.ack.ID || c.state > released:
 		case c.state == waiting: // the PUBACK is late, and the broker may have put the message back into a queue
 			c.optional = true
-		case e.ack.Kind == packet.PUBREC:
+		case awaitsPubrel:
 			c.state = released
 		default:
 			m.settle(c, done)

@@ -26,6 +26,9 @@ func (m *model) drop(e event) {
 	if e.why == broker.DropWithdrawn { // the answer names the message, see model.withdraw
 		return
 	}
+	if e.why == broker.DropRejected { // the client's answer settles the claim
+		return
+	}
 	l := new(loss)
 	if e.why == broker.DropDenied && e.name == "" && m.rules.denies(e.client, "write", e.topic) {
 		l.among = append(l.among, new(claim)) // it may be an empty message of this client, which was not accepted

@@ -13,7 +13,8 @@ import (
 
 // model is what the standards and the guides say, without a look at the broker's code. This file has the life of
 // sessions. claims_test.go says who is entitled to which message, ledger_test.go how a delivery settles such a claim,
-// losses_test.go when a drop does, and order_test.go which messages come first and which may wait.
+// losses_test.go when a drop does, order_test.go which messages come first and which may wait, and outcomes_test.go
+// what the broker must report about tracked messages.
 type model struct {
 	shape    shape
 	settings words
@@ -27,6 +28,7 @@ type model struct {
 	filters  []string              // by subscription identifier, from 1
 	claims   []*claim
 	losses   []*loss
+	fates    *fates
 
 	step    int
 	began   time.Time // of this step
@@ -42,6 +44,9 @@ type message struct {
 	qos               packet.QoS
 	retain, will      bool
 	inProperties      bool // its bytes are there, and not in the payload
+	tracked           bool
+	accepted          bool // it is tracked, and the broker has not refused it
+	correlation       string
 	expiry, size      int
 	step              int // in which it was published
 	at                time.Time
@@ -88,6 +93,7 @@ type group struct {
 func newModel(on shape, settings words, r *rules) *model {
 	return &model{
 		shape: on, settings: settings, rules: r, groups: map[string]*group{}, retained: map[string][]*message{}, step: 1, began: time.Now(),
+		fates: newFates(),
 	}
 }
 
@@ -238,6 +244,8 @@ func (m *model) elapse() {
 
 // restart is the end of some connections, and of their broker.
 func (m *model) restart(cut []*link, killed bool) {
+	m.fates.restarts = true
+	m.fates.killed = m.fates.killed || killed
 	for _, l := range cut { // a will may reach clients whose connections end a moment later
 		if s := l.session; s.expiry == 0 || s.delay == 0 {
 			m.publishWill(s)

@@ -126,10 +126,11 @@ func (p *player) finish() {
 		}
 	}
 	p.tell("last sub # qos=1")
-	if p.model.awaitsCounts() {
+	if p.model.awaitsCounts() || p.model.awaitsOutcomes(p.listOutcomes()) {
 		p.tell("wait 6") // the stores look for expired messages every five seconds
 	}
 	p.model.finish()
+	p.model.finishOutcomes(p.listOutcomes())
 	p.checkCounters()
 }
 
@@ -169,7 +170,7 @@ func (p *player) step(explain func()) {
 	for d := p.model.uncertainFor(); d > 0; d = p.model.uncertainFor() {
 		p.pass(d)
 	}
-	p.model.account(p.takeEvents())
+	p.model.account(p.takeEvents(), p.listOutcomes(), p.auditor.take())
 }
 
 func (p *player) takeEvents() []event {

@@ -15,6 +15,8 @@ import (
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/cluster/replicated"
+	"github.com/myelin-mqtt/myelin/internal/core/messagerule"
+	"github.com/myelin-mqtt/myelin/internal/core/outcome"
 	"github.com/myelin-mqtt/myelin/internal/core/privileged"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
@@ -39,6 +41,7 @@ type site struct {
 	quotas   quotas
 	service  service
 	dropped  func(event)
+	auditor  auditor
 	log      *simulated.Cluster
 	nodes    []*node
 	full     atomic.Bool
@@ -53,6 +56,7 @@ type node struct {
 	files    volume
 	network  *simulated.Node
 	engine   *replicated.Engine
+	outcomes *outcome.Ledger // of a single broker
 	stop     context.CancelFunc
 	killed   atomic.Bool
 	applying atomic.Bool
@@ -94,6 +98,9 @@ func (s *site) options() broker.Options {
 	if set.has("service") {
 		o.Authorizer = &s.service
 	}
+	if set.has("track") {
+		privileged.OptionsOf(&o).Messages = messagerule.List{{Topics: trackedTopics, Track: true}}
+	}
 	if s.scarce != nil {
 		o.MaxMemory = scarceMemory
 		setForTest(&o, "memoryInUse", s.scarce.memoryInUse)
@@ -127,6 +134,12 @@ func (s *site) start(i int, files volume) {
 		}
 	}
 	n.Broker = s.newBroker(n, fmt.Sprint("node", i+1), o)
+	if s.shape != inCluster {
+		n.outcomes = must(privileged.Of(n.Broker).Outcomes(context.Background()))
+	}
+	if s.settings.has("track") {
+		s.auditor.listen(n)
+	}
 	synctest.Wait()
 	if !s.settings.has("unobserved") {
 		observed.Store(true)
@@ -212,6 +225,14 @@ func (n *node) kill() volume {
 	left := n.files.afterCrash()
 	n.stop()
 	return left
+}
+
+// ledger returns the ledger of a node. Unlike a query, it causes no write.
+func (n *node) ledger() *outcome.Ledger {
+	if n.engine != nil {
+		return n.engine.Ledger()
+	}
+	return n.outcomes
 }
 
 // uncounted returns how many drops the node has reported that its counters do not show.

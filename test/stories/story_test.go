@@ -16,6 +16,7 @@ import (
 //	set unobserved                                                       without an observer, for which the broker keeps more
 //	set disk=128                                                         128 MiB of disk and 64 MiB of memory; see scarce_test.go
 //	set service                                                          the access rules answer late; see service_test.go
+//	set track                                                            a rule tracks the topics t/1 and u; see outcomes_test.go
 //	a connect v3 keep=3 clean window=1 node=2                            keep is the session expiry, window the Receive Maximum
 //	a connect will=t qos=1 retain delay=3
 //	a sub t qos=1 nolocal rap rh=1                                       rap is Retain As Published, rh Retain Handling
@@ -27,6 +28,7 @@ import (
 //	a hold                                                               withholds its acknowledgements from now on
 //	a ack one                                                            sends the oldest one; without one, all from now on
 //	a ack late                                                           sends the PUBACKs that its earlier connections have withheld
+//	a reject                                                             answers messages with an error code from now on, or ends that
 //	a slow                                                               sends at most 160 acknowledgements a second from now on
 //	a stall                                                              reads only while it waits for an answer
 //	a read                                                               reads everything again
@@ -50,13 +52,13 @@ func (s story) String() string { return strings.Join(s, "\n") }
 type words []string
 
 var vocabulary = strings.Fields(`queue bytes rate policy qos0 shared outbound filter unobserved v3 keep clean window node will qos retain
-	delay nolocal rap rh amid expiry size properties times empty one late down disk service`)
+	delay nolocal rap rh amid expiry size properties times empty one late down disk service track`)
 
 // operands is the number of words between each verb and its options.
 var operands = map[string]int{
 	"set": 0, "deny": 3, "allow": 3, "disk": 1, "wait": 1, "restart": 0, "kill": 0, "return": 0, "unlucky": 1, "quota": 1,
 	"connect": 0, "sub": 1, "unsub": 1, "pub": 1, "hold": 0, "slow": 0, "stall": 0, "read": 0, "ack": 0, "disconnect": 0, "drop": 0,
-	"withdraw": 2,
+	"withdraw": 2, "reject": 0,
 }
 
 // parse returns the client of a line, if it has one, and the parts between its semicolons.

@@ -102,7 +102,7 @@ func listedName(x snapshot.Waiting) string {
 	return name
 }
 
-// withWithdrawals inserts withdrawals into some stories. It is the last step of generate, so that the rest of a story
+// withWithdrawals inserts withdrawals into some stories. It is a late step of generate, so that the rest of a story
 // does not depend on it.
 func (g *generator) withWithdrawals(s story) story {
 	if g.IntN(3) > 0 {
