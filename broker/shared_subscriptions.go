@@ -17,7 +17,7 @@ type choice struct {
 	msg     *packet.Publish
 	readers readCheck
 	key     uint64               // for Random and Sticky
-	planned map[*session]backlog // what the members are about to get; may be nil
+	planned map[*session]backlog // what the members are about to get; nil unless the message is handed on
 }
 
 // backlog counts the messages and bytes that wait for a session.
@@ -47,6 +47,7 @@ func (w *worker) rank(c *choice, sub *route.Sub[*session], checkRoom bool) int {
 	}
 	if c.planned != nil {
 		m.Load += c.planned[sub.To].messages
+		m.MayRead = m.MayRead && !w.b.outcomeRulesOut(sub.To, c.msg)
 	}
 	m.Full = checkRoom && m.MayRead && w.isFull(c, sub)
 	m.Grows = m.Full && !c.Offered && w.grows(c, sub)

@@ -115,6 +115,11 @@ func (s *session) recipientID() string {
 	return s.ClientID()
 }
 
+// outcomeRulesOut reports whether a message is tracked, and the outcome of a session says that it never arrives.
+func (b *Broker) outcomeRulesOut(s *session, m *packet.Publish) bool {
+	return store.IsTracked(m) && b.store.Ledger().RulesOut(store.TrackedID(m), s.ClientID())
+}
+
 // settleDirect reports the fate of a direct delivery, if its message is tracked. m may be nil.
 func (b *Broker) settleDirect(s *session, m *packet.Publish, f outcome.Fate) {
 	if m != nil && store.IsTracked(m) {

@@ -20,7 +20,7 @@ type claim struct {
 	filters    []string     // the subscriptions of the session that it is for
 	identifier string       // the filter whose subscription identifier it has
 	levels     []packet.QoS // with which it may come; a group adds the one of its member
-	barred     []*session   // those that the rules did not allow to read it when it was published
+	barred     []*session   // those that the rules did not allow to read it when it was published; see also barDropped
 	former     []*session   // members that have left the group since
 	retained   bool         // it is for a new subscription
 	optional   bool         // it may come, but need not
@@ -132,6 +132,7 @@ func (c *claim) levelsFor(s *session) []packet.QoS {
 // account checks what has happened in a step, and then that nothing is overdue. listed has the outcomes at its end.
 func (m *model) account(events []event, listed, published []outcome.Outcome) {
 	m.elapse()
+	m.barDropped(listed)
 	m.noteStranded()
 	for _, c := range m.claims {
 		c.unordered = c.unordered || (c.retained && c.state == waiting && m.stopsWaiting(c.session))

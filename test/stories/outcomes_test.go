@@ -114,6 +114,22 @@ func (m *model) noteFates(events []event) {
 	}
 }
 
+// barDropped keeps the messages of groups from members whose outcome says that they will never get them.
+func (m *model) barDropped(listed []outcome.Outcome) {
+	for _, o := range listed {
+		s := m.session(o.Client)
+		if s == nil || o.State != "dropped" || o.Uncertain {
+			continue
+		}
+		x := m.fates.messages[labelOf(o.Sender, o.Correlation, o.PacketID)]
+		for _, c := range m.claims {
+			if c.message == x && c.group != nil && !slices.Contains(c.barred, s) {
+				c.barred = append(c.barred, s)
+			}
+		}
+	}
+}
+
 // noteFinal fails if a recipient has had another outcome. It reports whether the outcome is new.
 func (m *model) noteFinal(o outcome.Outcome) (isNew bool) {
 	key := rowKey{o.ID, o.Client}

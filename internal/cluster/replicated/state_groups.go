@@ -21,6 +21,7 @@ type choice struct {
 	publisher string
 	forbidden []uint64
 	takers    []*session // the members that the message is offered to
+	stored    *message   // nil unless it is handed on
 }
 
 func choiceFor(p *packet.Publish, publisher string, forbidden []uint64) *choice {
@@ -30,7 +31,7 @@ func choiceFor(p *packet.Publish, publisher string, forbidden []uint64) *choice 
 // choice returns the criteria for choosing another member of a shared subscription to receive m. If takers is not nil,
 // only the members in that list are considered.
 func (m *message) choice(takers []*session) *choice {
-	c := &choice{size: m.size(), qos: m.qos, retain: m.retain, forbidden: m.forbiddenTo(), takers: takers}
+	c := &choice{size: m.size(), qos: m.qos, retain: m.retain, forbidden: m.forbiddenTo(), takers: takers, stored: m}
 	c.Offered = takers != nil
 	return c
 }
@@ -52,6 +53,7 @@ func (st *state) pick(g *group, turn *uint64, c *choice) *session {
 	i, skipped := route.Pick(st.rules.Shared, len(members), *turn, key, func(i int) int {
 		s := members[i]
 		x := route.Member{Load: s.load(), Connected: s.node != nil && s != st.dying && !s.overdue(), MayRead: !s.isIn(c.forbidden)}
+		x.MayRead = x.MayRead && !st.outcomeRulesOut(s, c.stored)
 		x.Keeps = min(c.qos, s.subs.get(g.name).Options.QoS()) > 0
 		limits := st.limitsOf(s)
 		x.Full = x.Keeps && limits.Full(s.queue.messages, s.queue.bytes, size)

@@ -162,6 +162,11 @@ func (st *state) moveCopy(from, to *session, e removed) {
 	st.ledger.Move(st.tracked[m.serial], holder(from), holder(to), e.possiblySent)
 }
 
+// outcomeRulesOut reports whether a message is tracked, and the outcome of s says that it never arrives. m may be nil.
+func (st *state) outcomeRulesOut(s *session, m *message) bool {
+	return st.isTracked(m) && st.ledger.RulesOut(st.tracked[m.serial], s.clientID)
+}
+
 // closeUnsent records the fate of a message that a node has given back, and that no other client can take.
 func (st *state) closeUnsent(s *session, e removed, forbidden bool) {
 	fate := outcome.Drop(outcome.Unknown, true)

@@ -194,6 +194,15 @@ func (l *Ledger) Has(c Copy) bool {
 	return l.stored[c] != nil
 }
 
+// RulesOut reports whether the outcome of a client says that it has not got the message, and never will. A shared
+// subscription must not hand the message on to that client.
+func (l *Ledger) RulesOut(id ID, client string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	r := l.rows[rowKey{l.find(id), client}]
+	return r != nil && len(r.copies) == 0 && r.fate.State == Dropped && !r.fate.Uncertain
+}
+
 // Withdrawal counts the rows that a withdrawal has found.
 type Withdrawal struct {
 	Count     int // the message was withdrawn
