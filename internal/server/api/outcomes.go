@@ -68,13 +68,13 @@ func (o Outcomes) Note() string {
 		return "no tracked message matches; `track: true` in the setting messages, or `publish --track`, tracks a message"
 	}
 	if o.Incomplete {
-		return describeCounts(o.Counts) + "; older outcomes have been deleted, so the list may be incomplete"
+		return DescribeCounts(o.Counts) + "; older outcomes have been deleted, so the list may be incomplete"
 	}
-	return describeCounts(o.Counts)
+	return DescribeCounts(o.Counts)
 }
 
-// describeCounts lists the states that have recipients.
-func describeCounts(c outcome.Counts) string {
+// DescribeCounts lists the states that have recipients.
+func DescribeCounts(c outcome.Counts) string {
 	var parts []string
 	for state, n := range []int{c.Waiting, c.Acknowledged, c.Rejected, c.Sent, c.Dropped, c.Unmatched} {
 		if n > 0 {

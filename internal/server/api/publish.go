@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"math"
 	"net/http"
@@ -48,7 +49,7 @@ func (p Published) Text() string {
 		text += "id      " + p.ID + "\n"
 	}
 	if p.Counts != nil {
-		text += "counts  " + describeCounts(*p.Counts) + "\n"
+		text += "counts  " + DescribeCounts(*p.Counts) + "\n"
 	}
 	return text
 }
@@ -69,13 +70,22 @@ const maxWait = 30 * time.Minute
 func publishOperation() Operation {
 	o := Op("publish", http.MethodPost, "/publish", Operate,
 		"Publish a message, and count the clients that get it. Returns once the message is stored, or after the wait.", publish)
-	o.Errors = []KnownError{
+	o.Errors = publishErrors()
+	return o.With(Slow)
+}
+
+func publishErrors() []KnownError {
+	return []KnownError{
 		{store.ErrLedgerFull, http.StatusInsufficientStorage,
 			"withdraw commands that wait in vain, or raise outcomes.max_size; `myelin ctl message tracked` lists them"},
 		{store.ErrCannotTrack, http.StatusConflict, "finish the upgrade, or publish without track and wait"},
 		{store.ErrTooLarge, http.StatusRequestEntityTooLarge, "raise limits.memory"},
 	}
-	return o.With(Slow)
+}
+
+// mayPassUntracked reports whether a tracked message was refused, and might be accepted without tracking.
+func mayPassUntracked(err error) bool {
+	return errors.Is(err, store.ErrQuota) || errors.Is(err, store.ErrCannotTrack) || errors.Is(err, store.ErrTooLarge)
 }
 
 func publish(ctx context.Context, s *Server, in *publishIn) (Published, error) {
@@ -88,6 +98,12 @@ func publish(ctx context.Context, s *Server, in *publishIn) (Published, error) {
 		return Published{}, err
 	}
 	reach, err := privileged.Of(s.o.Broker).PublishAndCount(ctx, m, in.Track || wait > 0)
+	if in.Track && mayPassUntracked(err) {
+		// The field tells such a refusal from ErrNotRetained, which has the same status, but was delivered.
+		p := ProblemOf(err, publishErrors()...)
+		p.Field = "track"
+		return Published{}, p
+	}
 	out := Published{Done: true, Sent: reach.Sent, Queued: reach.Queued}
 	if err != nil || reach.ID == (outcome.ID{}) {
 		return out, err
