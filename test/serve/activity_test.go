@@ -58,7 +58,7 @@ func TestActivityOutlastsARestart(t *testing.T) {
 		answers(s, "device-activity", values{"device": "freezer"}, all, eventsOf)
 		answers(s, "device-activity", values{"device": "freezer", "at": at(0)}, all, eventsOf)
 		answers(s, "device-activity", values{"device": "freezer", "at": at(-time.Hour)}, "", eventsOf)
-		if got := s.pagedActivity("freezer"); got != all {
+		if got := eventsOf(s.pagedActivity("freezer")); got != all {
 			t.Errorf("page by page: got %q, want %q", got, all)
 		}
 		for _, x := range []struct {
@@ -98,6 +98,43 @@ func TestActivityOutlastsARestart(t *testing.T) {
 	})
 }
 
+// TestActivityHasTheOutcomesOfCommands sends commands to an offline pump, and withdraws one of them.
+func TestActivityHasTheOutcomesOfCommands(t *testing.T) {
+	onBothSites(t, func(t *testing.T, size int) {
+		s := startWithDevices(t, size)
+		defer s.stop()
+		s.ctl("user-add", values{"user": "pump", "password": "secret"})
+		s.ctl("subscribe", values{"client_id": "pump", "filter": "devices/pump/#", "qos": 1, "create": true, "user": "pump"})
+		publish := func(level, payload string, track bool) (answer api.Published) {
+			v := values{"topic": "devices/pump/" + level, "payload": payload, "qos": 1, "track": track}
+			wait.NoError(t, "publishing", func() error { return api.Local(s.dataOf(0)).Call(s.ctx, operation("publish"), v, &answer) })
+			awaitNextMillisecond(t)
+			return answer
+		}
+		wrong := publish("firmware", "1.9", true)
+		publish("set", "stop", false)
+		publish("firmware", "2.0", true)
+		publish("set", "start", true)
+		s.ctl("withdraw-tracked", values{"id": wrong.ID})
+
+		const want = "[waiting] start, [waiting] 2.0, [outcome unknown] stop, [dropped: withdrawn] 1.9"
+		textsOf := func(l devices.DeviceActivity) string {
+			var all []string
+			for _, e := range l.Items {
+				if e.Kind == "command" {
+					all = append(all, e.InWords().(devices.DeviceEvent).Text)
+				}
+			}
+			return strings.Join(all, ", ")
+		}
+		answers(s, "device-activity", values{"device": "pump"}, want, textsOf)
+		answers(s, "device-activity", values{"device": "pump", "at": time.Now().Add(-time.Hour).Format(time.RFC3339)}, "", textsOf)
+		if got := textsOf(s.pagedActivity("pump")); got != want {
+			t.Errorf("page by page: got %q, want %q", got, want)
+		}
+	})
+}
+
 // awaitNextMillisecond separates two events, because the history rounds its times.
 func awaitNextMillisecond(t *testing.T) {
 	start := time.Now()
@@ -120,7 +157,7 @@ func eventsOf(l devices.DeviceActivity) string {
 }
 
 // pagedActivity reads the activity of a device in pages of one event.
-func (s *site) pagedActivity(device string) string {
+func (s *site) pagedActivity(device string) devices.DeviceActivity {
 	var all devices.DeviceActivity
 	for {
 		var page devices.DeviceActivity
@@ -129,7 +166,7 @@ func (s *site) pagedActivity(device string) string {
 		all.Items = append(all.Items, page.Items...)
 		all.Next = page.Next
 		if all.Next == "" {
-			return eventsOf(all)
+			return all
 		}
 	}
 }

@@ -83,14 +83,20 @@ func (a *API) activity(request context.Context, s *api.Server, in *activityIn) (
 	var recorded, others []DeviceEvent
 	if h != nil && in.Show != "problems" {
 		recorded, err = a.readActivity(request, h, x, in, period)
-		if err == nil && in.showsMessages() {
-			recorded, err = a.addCommands(request, s.Broker(), x, recorded, in.Limit+1, period)
-		}
 		page.Incomplete, err = tooSlow(request, err)
 	} else if in.showsMessages() {
 		for _, m := range a.follow(x) {
 			others = append(others, x.sentEvent(&m))
 		}
+	}
+	if err == nil && in.showsMessages() {
+		commands := a.commandsOf(s.Broker(), r, x)
+		noLedger := findLedger(request, s.Broker(), commands)
+		period.From = x.from(cmp.Or(period.To, time.Now()).Add(-latestWithin))
+		recorded, others, err = commands.Add(request, recorded, others, activity.Wanted{Period: period, From: from, N: in.Limit + 1})
+		var slow string
+		slow, err = tooSlow(request, err)
+		page.Incomplete = cmp.Or(page.Incomplete, slow, noLedger)
 	}
 	if at := cmp.Or(e.connectedAt(), e.reported.lastSeen); in.showsConnections() && !a.recordsPresence() && e.ID != "" && at != 0 {
 		last := activity.Connection(timeOf(at), e.ID, e.Connected, e.Address, e.cause)

@@ -1,19 +1,14 @@
 package devices
 
 import (
-	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/core/privileged"
-	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
 	"github.com/myelin-mqtt/myelin/internal/parts/devices/activity"
-	"github.com/myelin-mqtt/myelin/internal/payload/reading"
-	"github.com/myelin-mqtt/myelin/internal/server/api"
-	"github.com/myelin-mqtt/myelin/topic"
 )
 
 // commandFilters returns the topic filters on which a device takes commands. These are its subscriptions, and the
@@ -38,44 +33,31 @@ func (a *API) commandFilters(b *broker.Broker, x *subject) (filters []string) {
 	return filters
 }
 
-// addCommands adds the commands that other clients have sent to a device to its events from the history. The events are
-// the newest n up to the end of the period, and so is the result.
-func (a *API) addCommands(
-	ctx context.Context, b *broker.Broker, x *subject, events []DeviceEvent, n int, period recorder.Period,
-) ([]DeviceEvent, error) {
-	h := a.recorded()
-	filters := a.commandFilters(b, x)
-	if h == nil || len(filters) == 0 {
-		return events, nil
+// commandsOf returns the search for the commands of a device, without the ledger.
+func (a *API) commandsOf(b *broker.Broker, r *roster, x *subject) *activity.Commands {
+	c := &activity.Commands{
+		History: a.recorded(), Clients: maps.Clone(x.clients), Filters: a.commandFilters(b, x), IsOwn: privileged.Of(b).IsOwnClient,
 	}
-	ctx, cancel := context.WithTimeout(ctx, shortRead)
-	defer cancel()
-	period.From = x.from(cmp.Or(period.To, time.Now()).Add(-latestWithin))
-	if len(events) == n {
-		period.After = events[n-1].Number()
+	if x.gateway != nil {
+		c.Gateway = x.gateway.clients
 	}
-	isToDevice := func(name string) bool {
-		return reading.IsCommand(name) && slices.ContainsFunc(filters, func(f string) bool { return topic.Match(f, name) })
-	}
-	var commands []DeviceEvent
-	err := h.ReadBack(ctx, period, &recorder.Senders{Match: isToDevice}, func(m *recorder.Record) bool {
-		if !x.clients[m.Client] {
-			commands = append(commands, commandEvent(m, privileged.Of(b).IsOwnClient(m.Client)))
+	for _, i := range x.children() {
+		if id := r.all[i].ID; x.group && id != "" { // x.clients has only the first members
+			c.Clients[id] = true
 		}
-		return len(commands) < n
-	})
-	events = append(events, commands...)
-	slices.SortFunc(events, func(a, b DeviceEvent) int { return cmp.Compare(b.Number(), a.Number()) })
-	return events[:min(n, len(events))], err
+	}
+	return c
 }
 
-func commandEvent(m *recorder.Record, isOwn bool) DeviceEvent {
-	e := activity.Message(m.Time(), m.Client, &m.Message)
-	e.Kind = "command"
-	e.Own = isOwn
-	e.SetNumber(m.Number)
-	if m.Client != "" {
-		e.Text = "from " + api.Shorten(m.Client) + ": " + e.Text
+// findLedger gives the search the ledger, or returns why that is not possible. A node without a quorum still shows
+// its history.
+func findLedger(ctx context.Context, b *broker.Broker, c *activity.Commands) (incomplete string) {
+	ctx, cancel := context.WithTimeout(ctx, shortRead)
+	defer cancel()
+	ledger, err := privileged.Of(b).Outcomes(ctx)
+	if err != nil {
+		return "the outcomes of commands are unavailable now, so tracked commands may be missing"
 	}
-	return e
+	c.Ledger = ledger
+	return ""
 }

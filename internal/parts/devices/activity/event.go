@@ -1,4 +1,4 @@
-// Package activity has the events of a device's activity, and merges their sources into pages.
+// Package activity has the events of a device's activity, finds its commands, and merges the sources into pages.
 //
 // Start reading at DeviceEvent.
 package activity
@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/core/outcome"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/observe/journal"
 	"github.com/myelin-mqtt/myelin/internal/parts/devices/series"
@@ -30,6 +31,13 @@ type DeviceEvent struct {
 	QoS     int     `json:"qos,omitempty" wide:"1"`
 	Retain  bool    `json:"retain,omitempty" wide:"1"`
 
+	State     string          `json:"state,omitempty" show:"json" enum:"waiting,acknowledged,rejected,sent,dropped,unmatched,several,unknown" doc:"What became of a command. Several: see counts. Unknown: it was not tracked, or its outcome has been deleted."`
+	MessageID string          `json:"message_id,omitempty" wide:"1" doc:"The ID of a tracked command."`
+	Recipient string          `json:"recipient,omitempty" show:"json" doc:"The client to which the state applies: that of the device, or its gateway."`
+	Uncertain bool            `json:"uncertain,omitempty" show:"json" doc:"The command was dropped, but may have been sent before, or is still retained."`
+	Counts    *outcome.Counts `json:"counts,omitempty" show:"json" doc:"The device's clients by state, if the command was for several of them."`
+	NoPayload bool            `json:"no_payload,omitempty" show:"json" doc:"The history does not have the command, so its payload, size and QoS are unknown."`
+
 	Own    bool                 `json:"own,omitempty" show:"json" doc:"The sender of a command is one of Myelin's own clients, such as a probe or ctl."`
 	Values []series.DeviceValue `json:"values,omitempty" show:"json" doc:"Up to three main values of a message whose payload has fields."`
 
@@ -37,7 +45,7 @@ type DeviceEvent struct {
 	OfflineFor int64  `json:"offline_for,omitempty" unit:"seconds" wide:"1" doc:"Seconds the device was offline before connecting, if known."`
 	Cause      string `json:"cause,omitempty" wide:"1" doc:"Why the device went offline."`
 	Broken     bool   `json:"broken,omitempty" wide:"1" doc:"The device did not disconnect cleanly."`
-	Reason     string `json:"reason,omitempty" wide:"1" doc:"The name of the MQTT 5 reason code of a refusal, or the drop reason of a message."`
+	Reason     string `json:"reason,omitempty" wide:"1" doc:"The name of the MQTT 5 reason code of a refusal, or the drop reason of a message or command."`
 	Count      int    `json:"count,omitempty" wide:"1" doc:"Number of failures in a series. The time is that of the last one."`
 
 	Action      string    `json:"action,omitempty" show:"json" doc:"What has failed: connect, publish, subscribe or receive."`
@@ -46,11 +54,9 @@ type DeviceEvent struct {
 	PayloadIn   *uint64   `json:"payload_in,omitempty" show:"json" doc:"Payload bytes from the device on a connection that has ended. Absent after a crash."`
 	PayloadOut  *uint64   `json:"payload_out,omitempty" show:"json" doc:"Payload bytes to the device on that connection."`
 
-	number uint64 // in the history
+	number  uint64     // in the history
+	tracked outcome.ID // of a tracked command
 }
-
-// Number returns the number of the event's message in the history, or 0.
-func (e *DeviceEvent) Number() uint64 { return e.number }
 
 // SetNumber sets the number of the event's message in the history.
 func (e *DeviceEvent) SetNumber(n uint64) { e.number = n }
@@ -88,6 +94,12 @@ func (e *DeviceEvent) AddTraffic(t *store.Traffic) {
 
 // InWords returns the row that a terminal shows.
 func (e DeviceEvent) InWords() any {
+	if e.NoPayload {
+		e.Text += "(payload unknown)"
+	}
+	if e.Kind == "command" {
+		e.Text = "[" + e.outcomeInWords() + "] " + e.Text // first, because a terminal cuts a long text
+	}
 	if e.PayloadIn != nil && e.PayloadOut != nil {
 		e.Text += fmt.Sprintf("; sent %s, received %d", phrase.Count(*e.PayloadIn, "payload byte"), *e.PayloadOut)
 	}
