@@ -246,14 +246,19 @@ function page() {
         return (await send(method, path, body, grows, signal)) ?? {}
       } catch (error) {
         if (signal?.aborted) return undefined
-        const wrong = /** @type {Problem} */ (error)
-        if (!showAtField(form, wrong)) say(explain(wrong), true)
+        report(/** @type {Problem} */ (error), form)
         return undefined
       }
     },
+    report,
     say,
   }
   return it
+}
+
+/** Shows a problem under its field if the form has it, and otherwise as a notice. @param {Problem} wrong */
+function report(wrong, form = formInUse()) {
+  if (!showAtField(form, wrong)) say(explain(wrong), true)
 }
 
 /** @param {string} text */

@@ -1,7 +1,7 @@
 // What a view is, and what it may use. See now.js for an example.
 
 /** @import { Content } from './dom.js' */
-/** @import { Query, Params } from './api.js' */
+/** @import { Query, Params, Problem } from './api.js' */
 
 /**
  * The state and services that the application shell passes to a view.
@@ -17,6 +17,7 @@
  * @property {() => void} draw draws the view again, after a change of memory
  * @property {(values: Record<string, any>) => void} remember changes the memory, and draws the view again
  * @property {<T = any>(method: string, path: string, body?: unknown, grows?: (value: T) => void, signal?: AbortSignal) => Promise<T | undefined>} act sends a request; an error is shown, under its field if the form has it, and the result is then undefined; grows gets what is known before the answer is complete, and signal stops the operation
+ * @property {(problem: Problem) => void} report shows the error of a request that was not sent with act
  * @property {(text: string) => void} say shows a brief notice
  */
 

@@ -57,9 +57,19 @@ export async function connect(port, id, { keep = 0, user, password = '', ca, wil
   return {
     socket,
     /** @param {string} filter */
-    async subscribe(filter) {
-      socket.write(packet(0x82, 0, 1, 0, string(filter), 0))
+    async subscribe(filter, qos = 0) {
+      socket.write(packet(0x82, 0, 1, 0, string(filter), qos))
       await once(socket, 'data')
+    },
+    /** Answers each short QoS 1 message from now on with a reason code. @param {number} code */
+    answerWith(code) {
+      socket.on('data', (/** @type {Buffer} */ data) => {
+        for (let at = 0; at < data.length; at += 2 + data[at + 1]) {
+          if ((data[at] & 0xf6) !== 0x32) continue
+          const id = at + 4 + data.readUInt16BE(at + 2)
+          socket.write(packet(0x40, data.subarray(id, id + 2), code))
+        }
+      })
     },
     /** Publishes at QoS 0. @param {string} topic @param {string | Buffer} payload */
     publish: (topic, payload, retain = false) =>

@@ -84,4 +84,27 @@ test('waiting messages are withdrawn on the page of a device', async (t) => {
     await notified(page, 'Withdrew 1 message. 1 message is already on the way')
     await lists('4')
   })
+
+  await t.test('a retained copy is named, and deleted on request', async () => {
+    const topic = 'devices/freezer/set/<i>door'
+    const retain = () => program.ctl('message', 'publish', '--qos', '1', '--retain', topic, 'open')
+    const retained = async () => (await ask('/retained?filter=devices/%23')).items.length
+    await retain()
+    await lists('4', 'open')
+    await click(page, '.queue li:nth-child(2) button', 'Withdraw…')
+    await showsAll(page, `The device can still get the retained copy on ${topic} whenever it subscribes.`)
+    await looksRight(page, 'withdraw-retained')
+    await confirm('Withdraw')
+    await notified(page, `The device can still get the retained copy on ${topic}.`)
+    assert.equal(await retained(), 1)
+
+    await lists('4')
+    await retain()
+    await lists('4', 'open')
+    await click(page, 'button', 'Withdraw all…')
+    await click(page, 'dialog [name=delete_retained]')
+    await confirm('Withdraw')
+    await notified(page, `Deleted the retained copy on ${topic}.`)
+    assert.equal(await retained(), 0)
+  })
 })

@@ -1,9 +1,14 @@
+import { explain, get, send } from '../api.js'
 import { h } from '../dom.js'
 import { seal, toBase64, writer } from '../encryption.js'
-import { name, parseJSON, plural } from '../format.js'
+import { asSentence, name, parseJSON, plural } from '../format.js'
+import { withCode } from './code.js'
 import { button, checkbox, field, select } from './controls.js'
 import { dialog } from './dialog.js'
+import { rememberSent } from './last-sent.js'
 
+/** @import { Answer, Problem } from '../api.js' */
+/** @import { Content } from '../dom.js' */
 /** @import { Page } from '../view.js' */
 /** @typedef {{ topic: string, payload: string, qos: number, retain: boolean }} Message */
 
@@ -36,7 +41,70 @@ function reach({ sent, queued }) {
 }
 
 /**
- * Opens a dialog to publish a message. The browser remembers recent unencrypted messages.
+ * Asks before an empty message deletes a retained one. Returns nothing if the topic is known to have none.
+ *
+ * @param {string} topic
+ */
+async function deletionWarning(topic) {
+  /** @type {Answer<'/retained'> | undefined} */
+  const kept = await send('GET', get('/retained', { filter: topic, payload: 0, limit: 1 }).path).catch(
+    () => undefined,
+  )
+  if (kept?.items.length === 0) return undefined
+  return [
+    h('p.name', `An empty payload with Retain deletes the retained message on ${name(topic, 60)}.`),
+    checkbox(' Delete it', { name: 'delete', required: true }),
+  ]
+}
+
+/** @param {Problem} problem why a tracked message was refused */
+const untrackedOffer = (problem) => [
+  h('p', h('b', 'Not published. '), withCode(asSentence(explain(problem)))),
+  checkbox(' Publish without tracking. Its outcome will be unknown.', { name: 'untracked' }),
+]
+
+/** The request for a message. It is encrypted if this browser has a key for the topic. @param {Message} message */
+async function bodyOf(message) {
+  const { payload, ...rest } = message
+  const device = payload && writer(message.topic)
+  if (!device) return message
+  const sealed = await seal(device, message.topic, new TextEncoder().encode(payload))
+  return { ...rest, payload_base64: toBase64(sealed) }
+}
+
+/**
+ * Publishes a message, and throws a Problem if that fails. A cluster cannot track messages during a rolling upgrade,
+ * so the message then goes untracked, and the answer has a warning.
+ *
+ * @param {object} body
+ * @param {boolean} track
+ * @returns {Promise<{ sent: number, queued: number, id?: string, warning?: string }>}
+ */
+async function post(body, track) {
+  try {
+    return await send('POST', '/publish', { ...body, track })
+  } catch (error) {
+    const { status, field, detail } = /** @type {Problem} */ (error)
+    if (status !== 409 || field !== 'track') throw error
+    return { ...(await send('POST', '/publish', body)), warning: asSentence(detail) }
+  }
+}
+
+/** Publishes a message, and says who gets it. @param {Message} message @param {boolean} track @param {Page} page */
+async function deliver(message, track, page) {
+  const body = await bodyOf(message)
+  const answer = await post(body, track)
+  const isPlain = body === message
+  if (isPlain) remember(message)
+  rememberSent({ topic: message.topic, id: answer.id, warning: answer.warning }, page)
+  page.say(
+    `${isPlain ? 'Published' : 'Encrypted and published'} to ${name(message.topic, 60)}. ${reach(answer)}`,
+  )
+}
+
+/**
+ * Opens a dialog to publish a tracked message. The view shows its outcome with lastSent. The browser remembers recent
+ * unencrypted messages.
  *
  * @param {Page} page
  * @param {string} topic
@@ -45,13 +113,20 @@ export function publish(page, topic) {
   /** @type {Message} */
   let message = (!topic && last()[0]) || { topic, payload: '', qos: 1, retain: false }
   let version = 0 // incrementing it refills the form
-  dialog({
+  /** @type {{ deletion?: Content, untracked?: Content }} they apply until the message is edited */
+  let questions = {}
+  /** @param {typeof questions} next */
+  function ask(next) {
+    questions = next
+    opened.redraw()
+  }
+  const opened = dialog({
     title: 'Publish a message',
     action: 'Publish',
-    content: (redraw) => [
+    content: () => [
       h(
         'div.fields',
-        { key: `form ${version}` },
+        { key: `form ${version}`, input: () => ask({}) },
         field(
           'Topic',
           h('input.mono', {
@@ -72,6 +147,7 @@ export function publish(page, topic) {
         field('Quality of service', select(levels, { name: 'qos', value: String(message.qos) })),
         checkbox(' Retain for future subscribers', { name: 'retain', checked: message.retain }),
       ),
+      Object.entries(questions).map(([key, it]) => it && h('div.caution', { key, role: 'alert' }, it)),
       last().length > 0 &&
         h(
           'div.published',
@@ -82,7 +158,7 @@ export function publish(page, topic) {
               () => {
                 message = it
                 version++
-                redraw()
+                ask({})
               },
               { class: 'mono name' },
             ),
@@ -96,26 +172,21 @@ export function publish(page, topic) {
         qos: Number(form.get('qos')),
         retain: form.has('retain'),
       }
-      const device = message.payload && writer(message.topic)
-      if (!device) {
-        const answer = await page.act('POST', '/publish', message)
-        if (!answer) return false
-        remember(message)
-        page.say(`Published to ${name(message.topic, 60)}. ${reach(answer)}`)
-        return true
+      if (message.retain && !message.payload && !form.has('delete')) {
+        ask({ ...questions, deletion: await deletionWarning(message.topic) })
+        if (questions.deletion) return false
       }
-      const { payload, ...rest } = message
-      let sealed
       try {
-        sealed = await seal(device, message.topic, new TextEncoder().encode(payload))
+        await deliver(message, !form.has('untracked'), page)
+        return true
       } catch (error) {
-        page.say(/** @type {Error} */ (error).message)
+        const problem = /** @type {Problem | Error} */ (error)
+        if (problem instanceof Error)
+          page.say(problem.message) // the payload could not be encrypted
+        else if (problem.field === 'track') ask({ ...questions, untracked: untrackedOffer(problem) })
+        else page.report(problem)
         return false
       }
-      const answer = await page.act('POST', '/publish', { ...rest, payload_base64: toBase64(sealed) })
-      if (!answer) return false
-      page.say(`Encrypted and published to ${name(message.topic, 60)}. ${reach(answer)}`)
-      return true
     },
   })
 }

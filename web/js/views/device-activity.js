@@ -9,6 +9,7 @@ import { host, sentence, valueList } from '../parts/device.js'
 import { dialog } from '../parts/dialog.js'
 import { download } from '../parts/download.js'
 import { options } from '../parts/head.js'
+import { fate, tally } from '../parts/outcome.js'
 import { ask, every } from '../parts/question.js'
 import { shape } from '../parts/state.js'
 import { time } from '../parts/time.js'
@@ -26,8 +27,8 @@ const longestPayload = 1024 // bytes that the API gives
 const few = 10
 const most = 200 // entries on the page
 
-/** @param {Device} it @param {Page} page */
-export function activity(it, page) {
+/** @param {Device} it @param {unknown} lastSent changes with the outcome of a message from this page @param {Page} page */
+export function activity(it, lastSent, page) {
   const kind = kinds.find((one) => one.toLowerCase() === page.at.get('activity')) ?? 'All'
   const at = dateOf(page.at.get('at'))?.toISOString()
   const list = address('/devices/{device}/activity', { device: it.id, show: kind.toLowerCase(), at })
@@ -40,6 +41,8 @@ export function activity(it, page) {
     it.state,
     it.since,
     it.problem?.count,
+    it.waiting,
+    lastSent,
     listed.limit === few && it.messages,
   ])
   const { answer } = ask(page, path, basis, 'activity')
@@ -154,6 +157,26 @@ function message(it, page) {
   return h('div.sent', topicLink(it, page), h('details', h('summary', values), payloadLine(it)))
 }
 
+/** A command with its sender, and what became of it. @param {Entry} it @param {Device} device @param {Page} page */
+function command(it, device, page) {
+  const sender = it.client_id && [' from ', it.own ? 'Myelin' : namedClientLink(page, it.client_id)]
+  const outcome = it.counts ? tally(it.counts) : fate(it)
+  return h(
+    'p.sent',
+    h('span', h('b', 'Command'), sender),
+    ' ',
+    topicLink(it, page),
+    ' ',
+    it.no_payload ? h('span.soft', 'payload unknown') : payloadLine(it),
+    ' ',
+    h(
+      'span.outcome',
+      it.message_id ? h('a', { href: page.link('rollout', { id: it.message_id }) }, outcome) : outcome,
+      device.type === 'zigbee' && it.recipient && h('span.soft', ' at the gateway'),
+    ),
+  )
+}
+
 /** When a series of failures began, unless that was in the same minute. @param {Entry} it @param {Page} page */
 const since = ({ first, at }, page) =>
   first && Date.parse(at) - Date.parse(first) >= 60_000 && [' since ', time(first, page.now)]
@@ -161,12 +184,13 @@ const since = ({ first, at }, page) =>
 /** Messages or subscriptions that were denied, rejected or dropped. @param {Entry} it @param {Page} page */
 function failure(it, page) {
   const noun = it.action === 'subscribe' ? 'subscription' : 'message'
+  const isRefusal = it.kind === 'dropped' && it.reason === 'rejected' // the device has answered with an error code
   return h(
     'p',
-    h('b', `${plural(it.count ?? 1, noun)} ${it.kind}`),
-    it.kind === 'dropped' && ' on the way to the device',
+    h('b', `${plural(it.count ?? 1, noun)} ${isRefusal ? 'refused' : it.kind}`),
+    it.kind === 'dropped' && (isRefusal ? ' by the device' : ' on the way to the device'),
     since(it, page),
-    it.kind !== 'denied' && ` (${it.reason})`,
+    it.kind !== 'denied' && !isRefusal && ` (${it.reason})`,
     it.topic ? [': ', topicLink(it, page), it.other_topics && ' and other topics'] : '.',
   )
 }
@@ -174,13 +198,7 @@ function failure(it, page) {
 /** @param {Entry} it @param {Device} device @param {Page} page */
 function line(it, device, page) {
   if (it.kind === 'message') return [sent, message(it, page)]
-  if (it.kind === 'command') {
-    const sender = it.client_id && [' from ', it.own ? 'Myelin' : namedClientLink(page, it.client_id)]
-    return [
-      received,
-      h('p.sent', h('span', h('b', 'Command'), sender), ' ', topicLink(it, page), ' ', payloadLine(it)),
-    ]
-  }
+  if (it.kind === 'command') return [received, command(it, device, page)]
   const from = it.address && [' from ', h('span.name', name(host(it.address)))]
   const as = it.client_id && it.client_id !== device.name && [' as ', h('span.name', name(it.client_id, 60))]
   if (it.kind === 'connected')

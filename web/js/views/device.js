@@ -9,6 +9,7 @@ import { withCode } from '../parts/code.js'
 import { button } from '../parts/controls.js'
 import { host, longState, sentence, shortState } from '../parts/device.js'
 import { head } from '../parts/head.js'
+import { lastSent, lastSentNeeds } from '../parts/last-sent.js'
 import { deviceAddress, deviceLink, deviceName } from '../parts/links.js'
 import { withPassword } from '../parts/password.js'
 import { plainOffer } from '../parts/plain.js'
@@ -53,6 +54,7 @@ function needs(at, memory) {
   return {
     device: ifExists(get('/devices/{device}', { device: wanted || '-' })),
     ...faultQueries,
+    ...lastSentNeeds(memory),
     receivers: later(get('/monitor/receivers')),
     ...(user !== undefined && { users: later(get('/access/users', { name: user, limit: 1 })) }),
     ...(user !== undefined && unlisted && { denied: later(get('/access/denied', { user })) }),
@@ -136,6 +138,7 @@ function listed(it, user, found, answers, page) {
   if (!page.has('broker')) return [top, h('div.alone', probes)]
   return [
     top,
+    lastSent(answers, page),
     faultNotes(answers, page.now),
     it.problems?.map((one, i) => problem(one, i, it, user, page)),
     it.incomplete && h('p.note', { key: 'incomplete' }, withCode(asSentence(name(it.incomplete, 300)))),
@@ -151,7 +154,7 @@ function listed(it, user, found, answers, page) {
         'div.stack',
         !it.group && values(it, page),
         children(it, answers.children, page),
-        activity(it, page),
+        activity(it, answers.sent, page),
         own &&
           !it.group &&
           whyThisClient(found.client ?? user?.client_id ?? it.name, filters, page, [

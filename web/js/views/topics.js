@@ -5,6 +5,7 @@ import { bytes, count, name, oneLine, plural, rate, ratePeriod, secondsSince, sp
 import { button, linkButton } from '../parts/controls.js'
 import { tabHead } from '../parts/head.js'
 import { encrypted, keys } from '../parts/keys.js'
+import { lastSent, lastSentNeeds } from '../parts/last-sent.js'
 import { publish } from '../parts/publish.js'
 import { searchField } from '../parts/search.js'
 import { view } from '../view.js'
@@ -75,7 +76,7 @@ export default view({
         )
       Object.assign(all, earlierQueries(topic, at))
     }
-    return all
+    return Object.assign(all, lastSentNeeds(memory))
   },
   draw(/** @type {any} */ answers, page) {
     takeKeys(answers, page)
@@ -86,6 +87,7 @@ export default view({
     const topic = page.at.get('topic') ?? ''
     return [
       heading(filter ? top : tree, devices().length > 0 || answers.grants?.items.length > 0, page),
+      lastSent(answers, page),
       h(
         'div.explorer',
         h(
