@@ -111,7 +111,7 @@ test('a rollout and the page of a device say what became of commands', async (t)
 
   await t.test('the view updates by itself', async () => {
     await slow.end()
-    await ask('/clients/slow', 'DELETE')
+    await ask('/sessions/slow', 'DELETE')
     await showsAll(page, '0 Waiting', `${number(offline + 1)} Dropped`)
     await click(page, 'button', 'Withdraw the rest…')
     await notified(page, 'Nothing waits in a queue.')
@@ -204,7 +204,7 @@ test('the Publish dialog asks before it loses something', async (t) => {
       while (await ask('/publish', 'POST', { ...command, correlation }).catch(() => false)) accepted++
     }
     await publish(page, 'lamp/set', 'off')
-    await showsAll(page, 'Not published. Too many tracked messages wait for their outcomes')
+    await showsAll(page, 'Not published.', 'too many tracked messages wait for their outcomes')
     await looksRight(page, 'publish-full')
     await click(page, 'dialog [name=untracked]')
     await click(page, 'dialog button', 'Publish')

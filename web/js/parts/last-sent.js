@@ -3,7 +3,7 @@ import { get, later } from '../api.js'
 import { h } from '../dom.js'
 import { name } from '../format.js'
 import { linkButton } from './controls.js'
-import { tally } from './outcome.js'
+import { fate, tally } from './outcome.js'
 
 /** @import { Answer } from '../api.js' */
 /** @import { Page } from '../view.js' */
@@ -23,14 +23,12 @@ export function lastSent(answers, page) {
   const sent = page.memory.sent
   if (!sent) return null
   const counts = answers.sent?.items.find(({ id }) => id === sent.id) // the answer may be about the message before
+  const unknown = sent.id ? fate({}) : `Not tracked, so its outcome is unknown. ${sent.warning ?? ''}`
   return h(
     'div.last-sent',
     { key: 'last sent', role: 'status', class: !sent.id && 'untracked' },
     h('p', 'Published to ', h('code.name', name(sent.topic, 120))),
-    h(
-      'p',
-      sent.id ? counts && tally(counts) : `Not tracked, so its outcome is unknown. ${sent.warning ?? ''}`,
-    ),
+    h('p', counts ? tally(counts) : unknown),
     sent.id && h('a', { href: page.link('rollout', { id: sent.id }) }, 'Show recipients'),
     linkButton('Dismiss', () => page.remember({ sent: undefined })),
   )
