@@ -1,5 +1,6 @@
 // Package forward forwards messages from an embedded broker to another system, without losing messages while that
-// system or your program is down. The sinks of `myelin serve` use the same delivery loop. Start with Run.
+// system or your program is down. Start with RunBridge for another MQTT broker, and with Run for anything else. The
+// bridges and sinks of `myelin serve` use the same code.
 package forward
 
 import (
@@ -7,11 +8,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync/atomic"
 
 	"github.com/myelin-mqtt/myelin/broker"
-	"github.com/myelin-mqtt/myelin/internal/base/background"
-	"github.com/myelin-mqtt/myelin/internal/core/privileged"
 	"github.com/myelin-mqtt/myelin/internal/forward"
 	"github.com/myelin-mqtt/myelin/topic"
 )
@@ -62,91 +60,72 @@ func Reject(err error) error {
 //
 // The messages wait in a queue, which is the session "$forward/" + name. Once Run has been called, the queue collects
 // all matching messages, including QoS 0, even while Run is not running. When the queue reaches 1 GiB, the broker's
-// queue policy applies. If the broker has a DataDir, the queue survives a restart. A name consists of up to 64 letters,
-// digits and the characters "._-". Only one call at a time may use a given name.
+// queue policy applies; Options.Run takes another size. If the broker has a DataDir, the queue survives a restart. A
+// name consists of up to 64 letters, digits and the characters "._-". Only one call at a time may use a given name.
 //
 // Run returns ctx.Err() when ctx is done, and broker.ErrClosed when the broker closes. It waits for write to return.
 func Run(ctx context.Context, b *broker.Broker, name string, filters []string, write func([]Message) error) error {
+	return Options{}.Run(ctx, b, name, filters, write)
+}
+
+// Open returns the named queue, creating it if necessary. The queue collects messages from then on. See Run.
+func Open(ctx context.Context, b *broker.Broker, name string, filters []string) (*Queue, error) {
+	return Options{}.Open(ctx, b, name, filters)
+}
+
+// Options configure a queue. The functions Run and Open use the zero value.
+//
+//	err := forward.Options{MaxQueued: 64 << 20}.Run(ctx, b, "archive", filters, write)
+type Options struct {
+	// MaxQueued is the size in bytes at which the broker's queue policy applies, at least 1 KiB. 0 means 1 GiB.
+	MaxQueued int64
+}
+
+// Run is like the function Run, with these options.
+func (o Options) Run(ctx context.Context, b *broker.Broker, name string, filters []string, write func([]Message) error) error {
 	if write == nil {
 		return fmt.Errorf("forward %q: it needs a function", name)
 	}
-	q, err := Open(ctx, b, name, filters)
+	q, err := o.Open(ctx, b, name, filters)
 	if err != nil {
 		return err
 	}
 	return q.Run(ctx, write)
 }
 
-// Queue is the queue of a forward, for a program that needs more than Run. Its methods are safe for concurrent use.
-type Queue struct {
-	inner  *forward.Queue
-	closed <-chan struct{}
-	write  atomic.Pointer[func([]Message) error] // nil unless Run runs
-}
-
-// Open returns the named queue, creating it if necessary. The queue collects messages from then on. See Run.
-func Open(ctx context.Context, b *broker.Broker, name string, filters []string) (_ *Queue, err error) {
-	if err := check(name, filters); err != nil {
+// Open is like the function Open, with these options.
+func (o Options) Open(ctx context.Context, b *broker.Broker, name string, filters []string) (*Queue, error) {
+	if err := cmp.Or(check(name, filters), checkMaxQueued(o.MaxQueued)); err != nil {
 		return nil, fmt.Errorf("forward %q: %w", name, err)
 	}
-	session := privileged.Of(b).Forward(broker.ForwardPrefix + name)
-	q := &Queue{closed: session.Closed()}
-	q.inner, err = forward.Open(ctx, forward.Options{Broker: b, Logger: session.Logger()}, forward.Spec{
-		Name: name, Kind: "go", Filters: forward.Patient(filters), Embedded: true,
+	q := new(Queue)
+	err := q.open(ctx, b, forward.Spec{
+		Name: name, Kind: "go", Filters: forward.Patient(filters), MaxQueued: o.MaxQueued,
 		Work: func(ctx context.Context, inner *forward.Queue) error {
-			write := *q.write.Load()
 			return inner.Batches(ctx, forward.BatchOptions{}, func(_ context.Context, b forward.Batch) error {
-				return write(b.Messages())
+				return q.write(b.Messages())
 			})
 		},
 	})
-	switch {
-	case err == nil:
-		return q, nil
-	case err == broker.ErrClosed || err == ctx.Err():
+	if err != nil {
 		return nil, err
 	}
-	return nil, fmt.Errorf("forward %q: %w", name, err)
+	return q, nil
+}
+
+// Queue is the queue of a forward, for a program that needs more than Run. Its methods are safe for concurrent use.
+type Queue struct {
+	session
+	write func([]Message) error // set for each call of Run
 }
 
 // Run calls write with batches of the queue's messages until ctx is done or the broker closes. See the package-level
 // Run for details. A second call fails while the first is running.
 func (q *Queue) Run(ctx context.Context, write func([]Message) error) error {
-	if !q.write.CompareAndSwap(nil, &write) {
-		return fmt.Errorf("forward %q: it is running already", q.inner.Name())
-	}
-	defer q.write.Store(nil)
-	defer background.Start(ctx, q.inner.Run)()
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-q.closed:
-		return cmp.Or(ctx.Err(), broker.ErrClosed)
-	}
-}
-
-// Rejected is a message in the dead-letter queue. It has these fields:
-//
-//	Message packet.Message
-//	Time    time.Time // as in Message
-//	Client  string    // likewise
-//	Reason  string    // the message of the error passed to Reject
-//	At      time.Time // of the rejection
-type Rejected = forward.Rejected
-
-// Rejected returns the oldest messages in the dead-letter queue, up to 1,000 or 2 MiB. Rejected messages are stored
-// separately, and may take as much space as the queue itself.
-func (q *Queue) Rejected(ctx context.Context) ([]Rejected, error) { return q.inner.Rejected(ctx) }
-
-// Retry moves all messages from the dead-letter queue to the end of the queue and returns their count.
-func (q *Queue) Retry(ctx context.Context) (int, error) { return q.inner.Retry(ctx) }
-
-// Delete deletes the queue and its dead-letter queue. It fails while Run is running.
-func (q *Queue) Delete() error {
-	if q.write.Load() != nil {
-		return fmt.Errorf("forward %q: it is running", q.inner.Name())
-	}
-	return q.inner.Delete()
+	return q.run(ctx, func(ctx context.Context) {
+		q.write = write
+		q.inner.Run(ctx)
+	})
 }
 
 func check(name string, filters []string) error {

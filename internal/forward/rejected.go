@@ -107,7 +107,7 @@ func (q *Queue) Reject(ctx context.Context, m *Message, why error) error {
 // command returns the `myelin ctl` command for verb, or the Go method if the forward is embedded. It is used in hints.
 func (q *Queue) command(verb string) string {
 	if q.spec.Embedded {
-		return "Queue." + strings.ToUpper(verb[:1]) + verb[1:]
+		return "the method " + strings.ToUpper(verb[:1]) + verb[1:]
 	}
 	return "`myelin ctl forward " + verb + " " + q.Name() + "`"
 }

@@ -13,8 +13,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/base/background"
+	"github.com/myelin-mqtt/myelin/internal/base/budget"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/core/privileged"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
@@ -33,6 +36,21 @@ type Options struct {
 
 // DefaultMaxQueued is the usual limit of a queue, in bytes.
 const DefaultMaxQueued = 1 << 30
+
+// maxQueuedInMemory is the usual limit of a queue if the broker stores nothing.
+const maxQueuedInMemory = 256 << 20
+
+// FittingMaxQueued returns the usual limit of a queue, lowered to fit the memory and the disk of the data directory.
+func FittingMaxQueued(dataDir string, inMemory bool) int64 {
+	limit := int64(DefaultMaxQueued)
+	if inMemory {
+		limit = budget.OfProgram().Share(maxQueuedInMemory)
+	}
+	if disk, err := vfs.Default.GetDiskUsage(dataDir); err == nil && disk.TotalBytes > 0 {
+		limit = min(limit, int64(disk.TotalBytes/4))
+	}
+	return limit
+}
 
 // Set runs the forwards of a broker. Its methods are safe for concurrent use.
 type Set struct {

@@ -54,6 +54,12 @@ type ForwardHost interface {
 	// SetIdentity gives a single broker the Identity of an earlier run. Call it before Serve.
 	SetIdentity(identity string)
 
+	// DataDir returns the broker's data directory, or "" if it stores nothing.
+	DataDir() string
+
+	// MaxPacketSize returns the size of the largest packet that the broker accepts.
+	MaxPacketSize() int
+
 	// SetBridgeState publishes the connection state of one of this broker's bridges under $SYS.
 	SetBridgeState(clientID string, up bool)
 

@@ -129,6 +129,24 @@ func (s *Settings) Check() (faults fault.Faults) {
 	return faults
 }
 
+// CheckUsesTLS returns an error if any of the addresses does not use TLS.
+func CheckUsesTLS(urls []string) error {
+	if t, found := WithoutTLS(urls); found {
+		return fault.New(fmt.Sprintf("%s does not use TLS, but the bridge has TLS settings", t), "write mqtts://")
+	}
+	return nil
+}
+
+// WithoutTLS returns the first of the valid addresses that does not use TLS.
+func WithoutTLS(urls []string) (_ dial.Target, found bool) {
+	for _, url := range urls {
+		if t, err := dial.Parse(url); err == nil && t.Scheme != "tls" && t.Scheme != "wss" {
+			return t, true
+		}
+	}
+	return dial.Target{}, false
+}
+
 func checkFilter(filter string) (what, hint string) {
 	switch f, err := topic.ParseFilter(filter); {
 	case filter == "":

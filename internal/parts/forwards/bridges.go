@@ -2,21 +2,14 @@ package forwards
 
 import (
 	"cmp"
-	"crypto/rand"
 	"crypto/sha256"
 	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
 
-	"github.com/myelin-mqtt/myelin/internal/base/atomicfile"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
-	"github.com/myelin-mqtt/myelin/internal/base/readable"
 	"github.com/myelin-mqtt/myelin/internal/base/secret"
-	"github.com/myelin-mqtt/myelin/internal/core/privileged"
 	"github.com/myelin-mqtt/myelin/internal/dial"
 	"github.com/myelin-mqtt/myelin/internal/forward"
 	"github.com/myelin-mqtt/myelin/internal/forward/bridge"
@@ -32,7 +25,7 @@ func bridgeSpecs(s *Service, c config.Config) (all []forward.Spec, _ error) {
 		_, _, err := env.Credentials()
 		hasTLS := len(b.CA)+len(b.ALPN) > 0 || b.Cert+b.PKCS12+b.ServerName != "" || b.Insecure
 		if hasTLS {
-			err = errors.Join(err, checkUsesTLS(b.URLs))
+			err = errors.Join(err, bridge.CheckUsesTLS(b.URLs))
 		}
 		for _, f := range fault.Of(err) {
 			faults = append(faults, b.At.With("bridge "+b.Name+": "+f.What, f.Hint))
@@ -46,7 +39,7 @@ func bridgeSpecs(s *Service, c config.Config) (all []forward.Spec, _ error) {
 
 func bridgesForImport(c config.Config) (all []part.Bridge) {
 	for _, b := range config.Of[[]Bridge](c) {
-		id := cmp.Or(b.ClientID, bridge.DefaultClientID(hostName(), b.Name))
+		id := cmp.Or(b.ClientID, bridge.DefaultClientID(bridge.HostName(), b.Name))
 		all = append(all, part.Bridge{Name: b.Name, ClientID: id, Notes: bridge.NotesOfImport(id)})
 	}
 	return all
@@ -77,37 +70,12 @@ func hashOf(settings any) string {
 }
 
 func bridgeEnvironment(s *Service, c config.Config, credentials func() ([]byte, *tls.Config, error)) bridge.Environment {
-	env := bridge.Environment{Credentials: credentials, MaxPacket: c.Broker.MaxPacketSize, Host: hostName()}
+	env := bridge.Environment{Credentials: credentials, MaxPacket: c.Broker.MaxPacketSize, Host: bridge.HostName()}
 	env.Volatile = c.Durability == "memory"
 	if s != nil {
 		env.Broker = s.Broker
 	}
 	return env
-}
-
-func hostName() string {
-	if name, err := os.Hostname(); err == nil {
-		return name
-	}
-	return "myelin"
-}
-
-// checkUsesTLS returns an error if any of the addresses does not use TLS.
-func checkUsesTLS(urls []string) error {
-	if t, found := withoutTLS(urls); found {
-		return fault.New(fmt.Sprintf("%s does not use TLS, but the bridge has TLS settings", t), "write mqtts://")
-	}
-	return nil
-}
-
-// withoutTLS returns the first of the valid addresses that does not use TLS.
-func withoutTLS(urls []string) (_ dial.Target, found bool) {
-	for _, url := range urls {
-		if t, err := dial.Parse(url); err == nil && t.Scheme != "tls" && t.Scheme != "wss" {
-			return t, true
-		}
-	}
-	return dial.Target{}, false
 }
 
 func bridgeCredentials(b Bridge) (password []byte, t *tls.Config, err error) {
@@ -132,24 +100,4 @@ func bridgeCredentials(b Bridge) (password []byte, t *tls.Config, err error) {
 		return nil, nil, fault.WithHint(err, dial.Hint(err))
 	}
 	return password, t, nil
-}
-
-// keepID gives a standalone broker an ID that survives restarts. The broker needs the ID to recognize its own messages
-// when they come back through a ring of bridges. The ID includes the host name, so that machines cloned from one disk
-// image get different IDs.
-func (s *Service) keepID() {
-	if s.Started.Node != "" || s.Started.Durability == "memory" {
-		return
-	}
-	name := filepath.Join(s.Started.Data, idFile)
-	text, err := readable.File(name, 1<<10)
-	if errors.Is(err, fs.ErrNotExist) || (err == nil && len(text) == 0) {
-		text = []byte(rand.Text())
-		err = atomicfile.Replace(name, func(f *os.File) error { _, err := f.Write(text); return err })
-	}
-	if err != nil {
-		s.Log.Warn("bridges see a new identity of this broker until its next start", "err", err)
-		return
-	}
-	privileged.Of(s.Broker).SetIdentity(hashOf([]string{string(text), hostName()})[:32])
 }

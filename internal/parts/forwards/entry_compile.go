@@ -254,7 +254,7 @@ func checkBridge(e *Entry) error {
 	case e.CA+e.Cert == "" && e.ServerName == "" && !e.Insecure:
 		return nil
 	}
-	if err := checkUsesTLS([]string{string(e.Address)}); err != nil {
+	if err := bridge.CheckUsesTLS([]string{string(e.Address)}); err != nil {
 		return fmt.Errorf("address: %w", err)
 	}
 	return nil

@@ -67,7 +67,7 @@ func checkLeaf(c config.Config) error {
 	if err != nil {
 		return err
 	}
-	if t, found := withoutTLS(o.Join); found && l.CA+l.Cert != "" {
+	if t, found := bridge.WithoutTLS(o.Join); found && l.CA+l.Cert != "" {
 		return fault.WithHint(fmt.Errorf("leaf.join: %s does not use TLS, but leaf.ca or leaf.cert is set", t), "write mqtts://")
 	}
 	_, _, err = leafCredentials(l)

@@ -8,13 +8,11 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"github.com/myelin-mqtt/myelin/internal/base/background"
-	"github.com/myelin-mqtt/myelin/internal/base/budget"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
 	"github.com/myelin-mqtt/myelin/internal/forward"
+	"github.com/myelin-mqtt/myelin/internal/forward/bridge"
 	"github.com/myelin-mqtt/myelin/internal/forward/sink"
 	"github.com/myelin-mqtt/myelin/internal/server/accounts"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
@@ -40,16 +38,13 @@ type Service struct {
 	states      atomic.Pointer[map[string]error] // see storedStates
 }
 
-// idFile is the file with the identity of a single broker, in the data directory.
-const idFile = disk.IDFile
-
 func newService(h *part.Host) part.Service {
 	s := &Service{Host: h, shelved: make(chan struct{}, 1)}
 	s.service = s
 	return part.Service{
 		Name: "the forwards", State: s, UseCatalog: s.openShelf, Start: s.start, Extend: s.extend, Metrics: s.Metrics,
 		Reloaded: s.reload, Shared: s.shared,
-		Files: []part.File{{Name: idFile, Effect: "bridges see a new identity of this broker"}},
+		Files: []part.File{{Name: disk.IDFile, Effect: "bridges see a new identity of this broker"}},
 	}
 }
 
@@ -143,27 +138,20 @@ func nameTwice(c config.Config, name, kind, otherKind string) error {
 	return fault.Faults{at[len(at)-1].With(fmt.Sprintf("two forwards (%s and %s) have the name %q", kind, otherKind, name), hint)}
 }
 
-// maxQueuedInMemory is the usual limit of a forward's queue with `durability: memory`.
-const maxQueuedInMemory = 256 << 20
-
 // start starts the forwards. It runs before the listeners open, so that no message is missed. The forwards stop as soon
 // as the shutdown begins.
 func (s *Service) start(ctx context.Context) (stop func(), err error) {
 	c := s.Started
-	s.keepID()
+	if c.Node == "" {
+		bridge.KeepIdentity(s.Broker, s.Log)
+	}
 	Warn(s.Log, warnings(c))
 	specs, err := s.allSpecs(c)
 	if err != nil {
 		return nil, err
 	}
-	o := forward.Options{Broker: s.Broker, Logger: s.Log, Node: c.Node, MaxQueued: forward.DefaultMaxQueued}
-	if c.Durability == "memory" {
-		o.MaxQueued = budget.OfProgram().Share(maxQueuedInMemory)
-	}
-	if disk, err := vfs.Default.GetDiskUsage(c.Data); err == nil && disk.TotalBytes > 0 {
-		o.MaxQueued = min(o.MaxQueued, int64(disk.TotalBytes/4))
-	}
-	s.Set = forward.NewSet(ctx, o)
+	limit := forward.FittingMaxQueued(c.Data, c.Durability == "memory")
+	s.Set = forward.NewSet(ctx, forward.Options{Broker: s.Broker, Logger: s.Log, Node: c.Node, MaxQueued: limit})
 	if err := s.applyFile(c, specs); err != nil {
 		s.Set.Close()
 		return nil, err
