@@ -314,9 +314,9 @@ type Stats struct {
 	Unwanted              uint64 // messages without a handler that were discarded; see Options.OnMessage
 	Undecryptable         uint64 // messages that Options.Encryption refused
 	// Dropped counts messages that failed with ErrDropped, ErrExpired, ErrTooLong, ErrUndeliverable or
-	// ErrOutcomeUnknown; QoS 0 messages lost on disconnection or over the Options.Inbox limit; received messages larger
-	// than Options.MaxPacket; and received messages whose handlers had not run when the client or their session
-	// ended.
+	// ErrOutcomeUnknown; withdrawn requests; QoS 0 messages lost on disconnection or over the Options.Inbox limit;
+	// received messages larger than Options.MaxPacket; and received messages whose handlers had not run when the client
+	// or their session ended.
 	Dropped uint64
 	// Queued, Inflight and Unhandled count the messages currently waiting to be sent, acknowledged and handled.
 	Queued, Inflight, Unhandled int

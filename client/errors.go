@@ -18,8 +18,11 @@ var (
 	ErrQueueFull = errors.New("queue is full")
 	// ErrInboxFull is returned by a call whose answer from the server cannot arrive: either the client would first have
 	// to read more messages than Options.Inbox allows, or the server's window is full (see Client.Request). A message
-	// or request that the client has accepted is still sent, just as when the context is done.
+	// that Publish has accepted is still sent, just as when the context is done.
 	ErrInboxFull = errors.New("too many messages wait for handlers")
+	// ErrNotSent means that Request has failed before its request was sent, and that it never will be. Repeating the
+	// request is therefore safe. The error also matches its cause, such as context.DeadlineExceeded.
+	ErrNotSent = errors.New("the request was not sent")
 	// ErrDropped is the result of a queued message that was replaced by a newer one; see Options.QueueFull.
 	ErrDropped = errors.New("dropped from a full queue")
 	// ErrExpired is the result of a message whose expiry interval passed before it could be sent.
@@ -43,6 +46,7 @@ var (
 	// ErrSessionLost means that the server no longer has the session in which the request was made.
 	ErrSessionLost = errors.New("session was lost")
 
+	errWithdrawn      = errors.New("the request was withdrawn")
 	errTokenContinued = errors.New("the server continues the authentication, which OAUTH2-JWT does not support")
 )
 

@@ -111,6 +111,11 @@ type Options struct {
 	// Store keeps the session across program restarts. If it is nil, the session is kept in memory. A stored
 	// message is sent until it is acknowledged, so it can arrive twice even at QoS 2 if the server loses the session.
 	Store Store
+	// OnResent receives the result of each message that an earlier run has left in the Store, like the callback of
+	// PublishAsync. It must not block. A message that is still unacknowledged when the client closes is reported by
+	// the next run. The payload is as sent, so it may be encrypted. If the server had accepted a QoS 2 message before
+	// the restart, only its QoS is left, and the topic is empty.
+	OnResent func(*Message, Receipt, error)
 
 	// Inbox is the number of messages that may wait for handlers before the client stops reading. 0 means 256.
 	//

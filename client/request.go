@@ -1,49 +1,36 @@
 package client
 
 import (
-	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"path"
-	"slices"
 	"strings"
+	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/core/qos"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// requests holds the pending requests.
-type requests struct {
-	topics      map[responseKind]string // the subscribed response topics for MQTT 5.0
-	subscribing bool                    // a caller is subscribing to a response topic
-	last        uint64
-	wait        map[uint64]chan *Received
-	v3          map[string]*conversation
-}
-
-// responseKind is the map key under which the client stores a response topic. Requests that need the same topic prefix
-// and QoS for their responses share one response topic.
-type responseKind struct {
-	prefix string
-	qos    packet.QoS
-}
-
-// conversation ensures that only one request to a topic is pending at a time. It is needed before MQTT 5.0, where no
-// Correlation Data ties a response to its request.
-type conversation struct {
-	turn chan struct{}
-	wait chan *Received
-}
-
-// Request publishes m and waits for the response. It sets the Response Topic and Correlation Data. These properties do
-// not exist before MQTT 5.0, so the response is expected on ResponseTopicV3(m.Topic), and requests to the same topic
-// are sent one at a time. Such a response does not identify its request: a late response, or a response to another
-// client, is mistaken for the answer. Put an identifier in the payloads to detect that.
+// Request publishes m and waits for the response. The response must repeat m.Correlation, which is random by default.
+// With MQTT 5.0 and QoS 1 or 2, a request without a subscriber fails at once, with a *ReasonError.
 //
-// The response to an encrypted request is encrypted, too. If the client's usual response topic has no encryption key,
-// Request uses a subtopic of ResponseTopicV3(m.Topic). If that topic also lacks a key, Request fails without sending.
+// The response is expected on m.ResponseTopic. The default is a topic below response/CLIENT-ID/, or below the prefix
+// that the server suggests. Request subscribes to the topic, and leaves no subscription in a persistent session. Handlers
+// whose filters match the topic get the response too.
+//
+// If ctx is done before the request was sent, the request is withdrawn, and the error matches [ErrNotSent]. After any
+// other timeout, the request may have run. To keep it from running later, it expires on the server at the deadline of
+// ctx, unless m.HasExpiry is set. That interval is rounded down to whole seconds, and is at least two. MQTT still
+// requires a message that was sent into a broken connection to be sent again in the same session.
+//
+// Before MQTT 5.0, a request does not expire on the server, and carries neither its response topic nor Correlation Data.
+// The default topic is then ResponseTopicV3(m.Topic), and requests that share a topic are sent one at a time. A late
+// response, or a response to another client, is mistaken for the answer. Put an identifier in the payloads to detect
+// that.
+//
+// The response to an encrypted request is encrypted, too. If the default response topic has no encryption key, Request
+// uses a subtopic of ResponseTopicV3(m.Topic). If the chosen topic lacks a key, Request fails without sending.
 //
 // The response bypasses the messages waiting for handlers, so a handler may call Request. The response has at most QoS
 // 1, or QoS 0 if a handler is running when Request starts.
@@ -54,40 +41,65 @@ type conversation struct {
 func (c *Client) Request(ctx context.Context, m *Message) (*Received, error) {
 	v, err := c.awaitVersion(ctx)
 	if err != nil {
-		return nil, err
+		return nil, notSent(err)
+	}
+	q := c.responseQoS()
+	to, isGenerated := c.chooseResponseTopic(m, v, q)
+	if err := topic.CheckName(to); err != nil {
+		return nil, notSent(fmt.Errorf("check the response topic: %w", err))
+	}
+	if err := c.checkResponseKey(m.Topic, to); err != nil {
+		return nil, notSent(err)
+	}
+	t := c.useResponseTopic(to, isGenerated)
+	defer c.releaseResponseTopic(ctx, t)
+	ask := *m
+	ask.ResponseTopic = to
+	if len(ask.Correlation) == 0 {
+		ask.Correlation = []byte(randomName()) // other clients and earlier runs may use the same topic
 	}
 	if v < packet.V5 {
-		return c.requestV3(ctx, m)
+		ask.Correlation = nil
+		select {
+		case t.turn <- struct{}{}:
+			defer func() { <-t.turn }()
+		case <-ctx.Done():
+			return nil, notSent(fmt.Errorf("wait for the previous request: %w", context.Cause(ctx)))
+		}
 	}
-	to, err := c.responseTopic(ctx, m.Topic)
-	if err != nil {
-		return nil, err
+	if err := c.subscribeToResponses(ctx, t, q); err != nil {
+		return nil, notSent(err)
 	}
+	if deadline, ok := ctx.Deadline(); ok && !ask.HasExpiry {
+		ask.Expiry = qos.ExpiryWithin(time.Until(deadline))
+		ask.HasExpiry = true
+	}
+	return c.exchange(ctx, &ask)
+}
+
+func notSent(err error) error { return fmt.Errorf("%w: %w", ErrNotSent, err) }
+
+// exchange publishes the request m and waits for the response. If none comes, it withdraws the request.
+func (c *Client) exchange(ctx context.Context, m *Message) (*Received, error) {
+	if ctx.Err() != nil {
+		return nil, notSent(context.Cause(ctx))
+	}
+	key := responseKey{m.ResponseTopic, string(m.Correlation)}
 	answer := make(chan *Received, 1)
 	c.mu.Lock()
-	if c.requests.wait == nil {
-		c.requests.wait = make(map[uint64]chan *Received)
+	if c.requests.wait[key] != nil {
+		c.mu.Unlock()
+		return nil, notSent(errors.New("another request waits for the same response topic and correlation data"))
 	}
-	c.requests.last++
-	id := c.requests.last
-	c.requests.wait[id] = answer
+	c.requests.wait[key] = answer
 	c.mu.Unlock()
 	defer func() {
 		c.mu.Lock()
-		delete(c.requests.wait, id)
+		delete(c.requests.wait, key)
 		c.mu.Unlock()
 	}()
-	ask := *m
-	ask.ResponseTopic = to
-	ask.Correlation = binary.BigEndian.AppendUint64(nil, id)
-	return c.exchange(ctx, &ask, to, answer)
-}
-
-// exchange publishes the request m and waits for the response to arrive on the answer channel. The parameter to names
-// the response topic.
-func (c *Client) exchange(ctx context.Context, m *Message, to string, answer <-chan *Received) (*Received, error) {
 	failed := make(chan error, 1)
-	err := c.PublishAsync(ctx, m, func(r Receipt, err error) {
+	accepted, err := c.publish(ctx, m, func(r Receipt, err error) {
 		if err == nil && r.Code == packet.NoMatchingSubscribers {
 			err = &ReasonError{Packet: packet.PUBACK, Code: r.Code, Reason: r.Reason}
 		}
@@ -95,9 +107,24 @@ func (c *Client) exchange(ctx context.Context, m *Message, to string, answer <-c
 			failed <- err
 		}
 	})
-	if err != nil {
+	switch {
+	case err != nil && accepted == (ticket{}):
+		return nil, notSent(err)
+	case err != nil: // the Store has failed, but may have the request
 		return nil, fmt.Errorf("send the request: %w", err)
 	}
+	response, err := c.awaitResponse(ctx, m.ResponseTopic, answer, failed)
+	if err == nil {
+		return response, nil
+	}
+	if c.withdraw(accepted) {
+		return nil, notSent(err)
+	}
+	return nil, err
+}
+
+// awaitResponse waits for the response on the topic to, or for the failure of its request.
+func (c *Client) awaitResponse(ctx context.Context, to string, answer <-chan *Received, failed <-chan error) (*Received, error) {
 	jam := c.beginWait()
 	defer c.endWait()
 	window := c.watchWindow(to)
@@ -134,167 +161,6 @@ func (c *Client) awaitVersion(ctx context.Context) (packet.Version, error) {
 		}
 	}
 	return 0, c.closedError()
-}
-
-// choosePrefix returns the beginning of the response topic for a request.
-func (c *Client) choosePrefix(requestTopic string) (string, error) {
-	c.mu.Lock()
-	prefix := c.responsePrefix()
-	c.mu.Unlock()
-	if c.o.Encryption == nil || !c.exposesResponse(requestTopic, prefix+randomName()) {
-		return prefix, nil
-	}
-	prefix = ResponseTopicV3(requestTopic) + "/"
-	return prefix, c.checkResponseKey(requestTopic, prefix+randomName())
-}
-
-// isResponseTopic reports whether name looks like a response topic that this client generates: a response prefix
-// followed by a random name; mu is held.
-func (c *Client) isResponseTopic(name string) bool {
-	prefix, last := path.Split(name)
-	if len(last) != randomNameLength || strings.Trim(last, "0123456789abcdef") != "" {
-		return false
-	}
-	isBelowRequest := c.o.Encryption != nil && strings.HasSuffix(prefix, ResponseTopicV3("")+"/")
-	return isBelowRequest || prefix == c.responsePrefix()
-}
-
-// responseTopic returns the topic for the response to a request. The first call for a topic subscribes to it.
-func (c *Client) responseTopic(ctx context.Context, requestTopic string) (string, error) {
-	prefix, err := c.choosePrefix(requestTopic)
-	if err != nil {
-		return "", err
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for c.requests.subscribing {
-		if !c.awaitChange(ctx.Done()) {
-			return "", fmt.Errorf("subscribe to the response topic: %w", context.Cause(ctx))
-		}
-	}
-	q := c.responseQoS()
-	kind := responseKind{prefix, q}
-	if name := c.requests.topics[kind]; name != "" {
-		return name, nil
-	}
-	name := prefix + randomName()
-	c.requests.subscribing = true
-	c.mu.Unlock()
-	// A server may hold new messages back until it has room to send retained ones, so the client asks for none.
-	_, err = c.subscribeGroup(ctx, &group{h: c.onAnswer, responses: true}, Subscription{Filter: name, QoS: q, RetainHandling: 2})
-	c.mu.Lock()
-	c.requests.subscribing = false
-	c.broadcast()
-	if err != nil {
-		return "", fmt.Errorf("subscribe to the response topic: %w", err)
-	}
-	if c.requests.topics == nil {
-		c.requests.topics = map[responseKind]string{}
-	}
-	c.requests.topics[kind] = name
-	return name, nil
-}
-
-// responsePrefix returns the beginning of the session's response topics; mu is held.
-func (c *Client) responsePrefix() string {
-	prefix := cmp.Or(c.session.Connack.ResponseInfo, "response/"+c.session.ClientID) + "/"
-	if topic.CheckName(prefix) != nil {
-		return "response/"
-	}
-	return prefix
-}
-
-// responseQoS returns the QoS for the response to a new request; mu is held. It is normally 1, but 0 while a handler is
-// running.
-//
-// The reason is that the handler may itself be blocked in Request. Unacknowledged messages then pile up until the
-// server stops sending at QoS 1, and only a QoS 0 response gets through.
-func (c *Client) responseQoS() packet.QoS {
-	if c.handling {
-		return 0
-	}
-	return 1
-}
-
-// onAnswer handles responses.
-func (c *Client) onAnswer(m *Received) {
-	if c.o.ManualAck {
-		defer m.Ack()
-	}
-	if len(m.Correlation) != 8 {
-		c.log.Debug("response without a matching request", "topic", m.Topic)
-		return
-	}
-	id := binary.BigEndian.Uint64(m.Correlation)
-	c.mu.Lock()
-	answer := c.requests.wait[id]
-	delete(c.requests.wait, id)
-	c.mu.Unlock()
-	if answer == nil {
-		c.log.Debug("response without a matching request", "topic", m.Topic, "request", id)
-		return
-	}
-	answer <- c.keep(m)
-}
-
-// keep returns a response that stays valid after its handler has returned, even with Options.Lend.
-func (c *Client) keep(m *Received) *Received {
-	if !c.o.Lend {
-		return m
-	}
-	x := &Received{Message: m.Message, Dup: m.Dup, PacketID: m.PacketID, SubscriptionIDs: slices.Clone(m.SubscriptionIDs), At: m.At}
-	x.Payload = slices.Clone(m.Payload)
-	return x
-}
-
-// ResponseTopicV3 returns the topic for responses to requests on topic before MQTT 5.0. By convention it is the
-// topic followed by /response.
-func ResponseTopicV3(topic string) string { return topic + "/response" }
-
-func (c *Client) requestV3(ctx context.Context, m *Message) (*Received, error) {
-	to := ResponseTopicV3(m.Topic)
-	if err := c.checkResponseKey(m.Topic, to); err != nil {
-		return nil, err
-	}
-	c.mu.Lock()
-	x := c.requests.v3[to]
-	if x == nil {
-		x = &conversation{turn: make(chan struct{}, 1)}
-		if c.requests.v3 == nil {
-			c.requests.v3 = make(map[string]*conversation)
-		}
-		c.requests.v3[to] = x
-	}
-	c.mu.Unlock()
-	select {
-	case x.turn <- struct{}{}:
-	case <-ctx.Done():
-		return nil, fmt.Errorf("wait for the previous request: %w", context.Cause(ctx))
-	}
-	defer func() { <-x.turn }()
-	answer := make(chan *Received, 1)
-	c.mu.Lock()
-	x.wait = answer
-	q := c.responseQoS()
-	c.mu.Unlock()
-	respond := func(m *Received) {
-		if c.o.ManualAck {
-			defer m.Ack()
-		}
-		if m.Retain { // the response to an earlier request
-			return
-		}
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		if x.wait != nil {
-			x.wait <- c.keep(m)
-			x.wait = nil
-		}
-	}
-	if _, err := c.subscribeGroup(ctx, &group{h: respond, responses: true}, Filter(to, q)); err != nil {
-		return nil, fmt.Errorf("subscribe to the response topic: %w", err)
-	}
-	return c.exchange(ctx, m, to, answer)
 }
 
 // Respond subscribes to filter and answers the requests that arrive. For each request it calls f and publishes the

@@ -90,6 +90,9 @@ func (c *Client) resolveHandlers(r *route) {
 	} else if c.o.Encryption != nil {
 		r.siblings = c.findSiblings(r.topic, found)
 	}
+	if c.sharesSubscription(r.topic, found) {
+		add(&c.requests.shared)
+	}
 	if len(found) == 0 && c.o.OnMessage == nil {
 		// EMQX treats $queue/FILTER as a shared subscription, and sends its messages without the prefix.
 		addMatching("$queue/" + r.topic)

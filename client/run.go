@@ -508,9 +508,6 @@ func (c *Client) finish() {
 	if c.renewal != nil {
 		c.renewal.Stop()
 	}
-	// Waiting calls of Request return when c.done is closed.
-	c.requests.wait = nil
-	c.requests.v3 = nil
 	c.unlock() // also unblocks handlers that were waiting for one of these results
 	c.awaitHandlers()
 	if err := c.commitAll(); err != nil {

@@ -65,14 +65,10 @@ func (x *call) end(err error) {
 //
 // In a resumed session h also gets the matching messages that arrived before the call; see Options.OnMessage.
 func (c *Client) Subscribe(ctx context.Context, h Handler, subs ...Subscription) ([]packet.Reason, error) {
-	return c.subscribeGroup(ctx, &group{h: h}, subs...)
-}
-
-func (c *Client) subscribeGroup(ctx context.Context, g *group, subs ...Subscription) ([]packet.Reason, error) {
-	if g.h == nil || len(subs) == 0 {
+	if h == nil || len(subs) == 0 {
 		return nil, errors.New("subscribe: a handler and at least one topic filter are required")
 	}
-	x := &call{kind: packet.SUBSCRIBE, subs: slices.Clone(subs), group: g, done: make(chan struct{})}
+	x := &call{kind: packet.SUBSCRIBE, subs: slices.Clone(subs), group: &group{h: h}, done: make(chan struct{})}
 	for _, s := range subs {
 		f, err := topic.ParseFilter(s.Filter)
 		if err != nil {
@@ -107,21 +103,39 @@ func (c *Client) Unsubscribe(ctx context.Context, filters ...string) error {
 // ask sends a SUBSCRIBE or UNSUBSCRIBE as soon as there is a connection, and waits for the server's reason codes.
 func (c *Client) ask(ctx context.Context, x *call) ([]packet.Reason, error) {
 	c.mu.Lock()
+	err := c.startCall(x)
+	c.mu.Unlock()
+	if err != nil {
+		return nil, err
+	}
+	codes, err := c.awaitCall(ctx, x)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if x.id == 0 { // not sent yet: forget it
+		c.calls = slices.DeleteFunc(c.calls, func(y *call) bool { return y == x })
+	}
+	return codes, err
+}
+
+// startCall sends a call as soon as there is a connection; mu is held.
+func (c *Client) startCall(x *call) error {
 	if c.ended || c.leaving {
-		defer c.mu.Unlock()
-		return nil, c.closedError()
+		return c.closedError()
 	}
 	if x.group != nil && x.group.id == 0 { // later parts of a call already have the identifier
 		if err := c.identify(x); err != nil {
-			c.mu.Unlock()
-			return nil, err
+			return err
 		}
 	}
 	c.calls = append(c.calls, x)
 	if c.conn != nil {
 		c.sendCall(c.conn, x)
 	}
-	c.mu.Unlock()
+	return nil
+}
+
+// awaitCall waits for the server's reason codes. Several goroutines may wait for one call.
+func (c *Client) awaitCall(ctx context.Context, x *call) ([]packet.Reason, error) {
 	jam := c.beginWait()
 	defer c.endWait()
 	cause := ErrInboxFull
@@ -131,11 +145,6 @@ func (c *Client) ask(ctx context.Context, x *call) ([]packet.Reason, error) {
 	case <-jam:
 	case <-ctx.Done():
 		cause = context.Cause(ctx)
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if x.id == 0 { // not sent yet: forget it
-		c.calls = slices.DeleteFunc(c.calls, func(y *call) bool { return y == x })
 	}
 	return nil, fmt.Errorf("wait for the answer to %s: %w", x.kind, cause)
 }
@@ -353,8 +362,16 @@ func (c *Client) onUnsuback(conn *connection, b []byte, hdr int) error {
 			err = &SubscribeError{packet.UNSUBACK, x.filters, p.Codes, p.ReasonString}
 			continue
 		}
-		c.unsubscribe(f)
+		if !c.subscribesAfter(x, f) {
+			c.unsubscribe(f)
+		}
 	}
 	c.endCall(x, err)
 	return nil
+}
+
+// subscribesAfter reports whether a SUBSCRIBE for the filter has followed the call x; mu is held.
+func (c *Client) subscribesAfter(x *call, filter string) bool {
+	later := c.calls[slices.Index(c.calls, x)+1:]
+	return slices.ContainsFunc(later, func(y *call) bool { return y.kind == packet.SUBSCRIBE && slices.Contains(y.filters, filter) })
 }
