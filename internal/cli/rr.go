@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -34,6 +35,8 @@ type rr struct {
 
 	command string
 	echo    bool
+
+	persistent bool // the session outlives the connection
 }
 
 func rrCommand(p Process) *cobra.Command {
@@ -45,7 +48,8 @@ func rrCommand(p Process) *cobra.Command {
 			"With MQTT 5 the request contains a response topic and correlation data. With MQTT 3.1.1 the response is expected on the\n" +
 			"request topic followed by /response, or on the -e topic.\n" +
 			"On the -e topic, a message without correlation data also counts as a response, unless it is retained.\n" +
-			"Exit code 27: a response did not arrive within the -W timeout.",
+			"With MQTT 5, the request expires with the -W timeout, and with -q 1 it fails at once if nobody subscribes.\n" +
+			"Exit code 27: a response did not arrive within the -W timeout, but the request may have run. Exit code 4: it was not sent.",
 		Example: "  myelin rr -t calc/add -m '1 2'\n" +
 			"  myelin rr -t calc/add -l < sums.txt\n" +
 			"  myelin rr -t lights/all -m state -e lights/answers -C 3 -W 5\n" +
@@ -122,6 +126,7 @@ func (x *rr) run(ctx context.Context, f *clientFlags) error {
 	if err != nil {
 		return err
 	}
+	x.persistent = o.SessionExpiry != 0
 	next, err := x.source.open(ctx, f.command.InOrStdin())
 	if err != nil {
 		return err
@@ -134,7 +139,11 @@ func (x *rr) run(ctx context.Context, f *clientFlags) error {
 	if err = x.encryptAnswers(f, c); err == nil {
 		err = x.ask(ctx, f, c, m, next, printer)
 	}
-	return cmp.Or(err, f.disconnect(c))
+	if err != nil {
+		f.leave(c) // waiting for a reconnect could send a failed request again
+		return err
+	}
+	return f.disconnect(c)
 }
 
 // encryptAnswers returns an error if --keys is set but requests or answers would not be encrypted. With MQTT 5, it
@@ -184,6 +193,9 @@ func (x *rr) ask(
 	if err := a.prepare(ctx, m); err != nil {
 		return err
 	}
+	if a.in != nil && x.persistent {
+		defer a.unsubscribe()
+	}
 	if x.latency {
 		payload, err := next()
 		if err != nil {
@@ -220,8 +232,8 @@ func (x *rr) ask(
 	}
 }
 
-// asker sends requests and waits for their answers. For one answer it uses Client.Request. For several answers, or a
-// response topic given by the user, it uses a subscription of its own.
+// asker sends requests and waits for their answers. For several answers, or a response topic given by the user, it
+// collects them with a subscription of its own.
 type asker struct {
 	c        *client.Client
 	limit    uplink.Limit
@@ -229,12 +241,12 @@ type asker struct {
 	answers  int  // for each request
 	fresh    bool // ignore retained messages
 
-	in      intake // nil: Client.Request is used
+	in      intake // nil: Client.Request returns the only answer
 	v5      bool
 	ignored int // messages on the response topic that did not answer the last request
 }
 
-// prepare subscribes to the response topic. It does nothing if Client.Request will be used, which subscribes by itself.
+// prepare subscribes to the response topic. It does nothing if the subscription of Client.Request is enough.
 func (a *asker) prepare(ctx context.Context, m *client.Message) error {
 	if a.response == "" && a.answers == 1 {
 		return nil
@@ -253,6 +265,13 @@ func (a *asker) prepare(ctx context.Context, m *client.Message) error {
 	return err
 }
 
+// unsubscribe removes the subscription of prepare, which would stay in a persistent session.
+func (a *asker) unsubscribe() {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	_ = a.c.Unsubscribe(ctx, a.response) // the command has its result
+}
+
 func random(n int) []byte {
 	b := make([]byte, n)
 	_, _ = rand.Read(b) // never fails
@@ -263,6 +282,9 @@ func random(n int) []byte {
 func (a *asker) ask(ctx context.Context, m *client.Message, answer func(*client.Received) error) error {
 	patient, cancel := afterUpload(ctx, a.limit)
 	defer cancel()
+	if a.limit.Timeout > 0 {
+		patient = expiring{patient, time.Now().Add(a.limit.Timeout)}
+	}
 	n, err := a.exchange(patient, m, answer)
 	var refused *client.ReasonError
 	switch {
@@ -270,7 +292,11 @@ func (a *asker) ask(ctx context.Context, m *client.Message, answer func(*client.
 		return nil
 	case ctx.Err() != nil:
 		return errInterrupted()
-	case patient.Err() != nil && errors.Is(err, context.DeadlineExceeded):
+	case errors.Is(err, client.ErrExpired), patient.Err() != nil && errors.Is(err, context.DeadlineExceeded):
+		if errors.Is(err, client.ErrNotSent) {
+			return withCode(exitNoConnection, fmt.Errorf("the request to %s was not sent within %s: %w", m.Topic, a.limit.Timeout, errTimeUp),
+				"it will not run, so it is safe to repeat; -d shows what the client is waiting for")
+		}
 		what := fmt.Sprintf("no response to a request to %s within %s", m.Topic, a.limit.Timeout)
 		if n > 0 {
 			what = fmt.Sprintf("%d of %d responses to a request to %s within %s", n, a.answers, m.Topic, a.limit.Timeout)
@@ -281,6 +307,14 @@ func (a *asker) ask(ctx context.Context, m *client.Message, answer func(*client.
 	}
 	return err
 }
+
+// expiring gives a context the deadline at which a request expires. An upload may keep the context alive for longer.
+type expiring struct {
+	context.Context
+	deadline time.Time
+}
+
+func (c expiring) Deadline() (time.Time, bool) { return c.deadline, true }
 
 func errInterrupted() error {
 	return withCode(exitInterrupted, errors.New("interrupted before all responses arrived"), "")
@@ -314,17 +348,20 @@ func (a *asker) exchange(ctx context.Context, m *client.Message, answer func(*cl
 	}
 	a.ignored = 0
 	request := *m
+	request.ResponseTopic = a.response
 	if a.v5 {
-		request.ResponseTopic = a.response
 		request.Correlation = random(8)
 	}
-	receipt, err := a.c.Publish(ctx, &request)
-	if err != nil {
-		return 0, err
-	}
-	if receipt.Code == packet.NoMatchingSubscribers {
-		return 0, &client.ReasonError{Packet: packet.PUBACK, Code: receipt.Code, Reason: receipt.Reason}
-	}
+	pending, cancel := context.WithCancelCause(ctx)
+	var failure error
+	var requesting sync.WaitGroup
+	requesting.Go(func() {
+		if _, failure = a.c.Request(pending, &request); failure != nil {
+			cancel(failure)
+		}
+	})
+	defer requesting.Wait()
+	defer cancel(nil)
 	for n < a.answers {
 		select {
 		case r := <-a.in:
@@ -338,8 +375,9 @@ func (a *asker) exchange(ctx context.Context, m *client.Message, answer func(*cl
 			n++
 		case <-a.c.Done():
 			return n, whyClosed(a.c)
-		case <-ctx.Done():
-			return n, context.Cause(ctx)
+		case <-pending.Done():
+			requesting.Wait()
+			return n, cmp.Or(failure, context.Cause(ctx))
 		}
 	}
 	return n, nil
