@@ -43,8 +43,7 @@ func (p phone) ask(ctx context.Context, room string, patience time.Duration) (st
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	// A heater that sleeps for longer does not get the request, because the phone has stopped waiting for the response.
-	expiry := uint32(max(1, patience/time.Second))
-	answer, err := p.c.Request(ctx, &client.Message{Topic: "home/" + room + "/heater/get", QoS: 1, Expiry: expiry, HasExpiry: true})
+	answer, err := p.c.Request(ctx, &client.Message{Topic: "home/" + room + "/heater/get", QoS: 1})
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
 		return "", fmt.Errorf("the heater in the %s has not answered within %v: it sleeps, or it is broken", room, patience)

@@ -26,9 +26,8 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	// The request expires if the heater does not receive it within 3 seconds.
-	question := &client.Message{Topic: "ask/" + room, QoS: 1, Expiry: 3, HasExpiry: true}
-	answer, err := c.Request(ctx, question)
+	// The request expires with ctx, so a heater that wakes later does not get it.
+	answer, err := c.Request(ctx, &client.Message{Topic: "ask/" + room, QoS: 1})
 	var refused *client.ReasonError
 	switch {
 	case err == nil:
