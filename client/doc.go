@@ -12,6 +12,6 @@
 // are waiting for handlers.
 //
 // To read the source, start with Options in options.go and Client in client.go. run.go manages connections, write.go
-// sends and read.go receives. dispatch.go calls the handlers, and backlog.go limits their backlog. File, in file.go, is
-// a Store that keeps a session on disk.
+// sends and read.go receives. dispatch.go calls the handlers, and backlog.go limits their backlog. request.go sends
+// requests, and response.go subscribes for them. File, in file.go, is a Store that keeps a session on disk.
 package client

@@ -16,18 +16,18 @@ import (
 // With MQTT 5.0 and QoS 1 or 2, a request without a subscriber fails at once, with a *ReasonError.
 //
 // The response is expected on m.ResponseTopic. The default is a topic below response/CLIENT-ID/, or below the prefix
-// that the server suggests. Request subscribes to the topic, and leaves no subscription in a persistent session. Handlers
-// whose filters match the topic get the response too.
+// that the server suggests. Request subscribes to the topic, and leaves no subscription in a persistent session.
+// Handlers whose filters match the topic get the response too.
 //
 // If ctx is done before the request was sent, the request is withdrawn, and the error matches [ErrNotSent]. After any
 // other timeout, the request may have run. To keep it from running later, it expires on the server at the deadline of
 // ctx, unless m.HasExpiry is set. That interval is rounded down to whole seconds, and is at least two. MQTT still
 // requires a message that was sent into a broken connection to be sent again in the same session.
 //
-// Before MQTT 5.0, a request does not expire on the server, and carries neither its response topic nor Correlation Data.
-// The default topic is then ResponseTopicV3(m.Topic), and requests that share a topic are sent one at a time. A late
-// response, or a response to another client, is mistaken for the answer. Put an identifier in the payloads to detect
-// that.
+// Before MQTT 5.0, a request does not expire on the server, and carries neither its response topic nor Correlation
+// Data. The default topic is then ResponseTopicV3(m.Topic), and requests that share a topic are sent one at a time. A
+// late response, or a response to another client, is mistaken for the answer. Put an identifier in the payloads to
+// detect that.
 //
 // The response to an encrypted request is encrypted, too. If the default response topic has no encryption key, Request
 // uses a subtopic of ResponseTopicV3(m.Topic). If the chosen topic lacks a key, Request fails without sending.

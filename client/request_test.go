@@ -151,7 +151,8 @@ func TestResponseTopic(t *testing.T) {
 	const to = "sensors/s1/response"
 	for _, own := range []string{"", "sensors/#", to} {
 		b, url := serve(t, broker.Options{Authorizer: fleetACL{}})
-		if err := connect(t, url, client.Options{Username: "s1"}).Respond(ctx(t), client.Filter("commands/s1/#", 1), echoRequest); err != nil {
+		device := connect(t, url, client.Options{Username: "s1"})
+		if err := device.Respond(ctx(t), client.Filter("commands/s1/#", 1), echoRequest); err != nil {
 			t.Fatal(err)
 		}
 		var all sync.WaitGroup
@@ -167,7 +168,8 @@ func TestResponseTopic(t *testing.T) {
 				all.Go(func() {
 					for j := range 20 {
 						want := fmt.Sprint(id, i, j)
-						a, err := c.Request(ctx(t), &client.Message{Topic: "commands/s1/get", ResponseTopic: to, Payload: []byte(want), QoS: 1})
+						m := &client.Message{Topic: "commands/s1/get", ResponseTopic: to, Payload: []byte(want), QoS: 1}
+						a, err := c.Request(ctx(t), m)
 						if err != nil || string(a.Payload) != want || a.Topic != to {
 							t.Errorf("with the filter %q: got %v and %v, want %s", own, a, err, want)
 							return
@@ -247,7 +249,8 @@ func TestResentMessagesReportTheirResults(t *testing.T) {
 		}
 		_, c, p := connectToFake(t, o, packet.Connack{})
 		for i, q := range []packet.QoS{2, 1, 1, 1} {
-			if err := c.PublishAsync(t.Context(), &client.Message{Topic: fmt.Sprint("t", i), Payload: []byte("x"), QoS: q}, nil); err != nil {
+			m := &client.Message{Topic: fmt.Sprint("t", i), Payload: []byte("x"), QoS: q}
+			if err := c.PublishAsync(t.Context(), m, nil); err != nil {
 				t.Fatal(err)
 			}
 			expect[*packet.Publish](p)

@@ -82,8 +82,8 @@ func RunBridge(ctx context.Context, b *broker.Broker, name string, o BridgeOptio
 // Bridge is a bridge for a program that needs more than RunBridge. Its methods are safe for concurrent use.
 type Bridge struct{ session }
 
-// OpenBridge returns the named bridge without connecting it. Its queue collects messages from then on, so call it before
-// Broker.Serve to miss none at the first start. See RunBridge.
+// OpenBridge returns the named bridge without connecting it. Its queue collects messages from then on, so call it
+// before Broker.Serve to miss none at the first start. See RunBridge.
 func OpenBridge(ctx context.Context, b *broker.Broker, name string, o BridgeOptions) (*Bridge, error) {
 	settings := o.settings(name)
 	if err := o.check(&settings); err != nil {

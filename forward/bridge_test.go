@@ -66,7 +66,8 @@ func TestBridgeForwardsBothWaysAfterARestart(t *testing.T) {
 	readings := collect(t, central, "sites/7/out/#")
 	o := forward.BridgeOptions{
 		URLs: []string{url}, Username: "site", Password: "secret", TLS: &tls.Config{RootCAs: pki.Pool(ca)},
-		Out: []forward.Rule{{Local: "out/#", Remote: "sites/7/out/#"}}, In: []forward.Rule{{Remote: "in/#"}}, Except: []string{"out/private"},
+		Out: []forward.Rule{{Local: "out/#", Remote: "sites/7/out/#"}},
+		In:  []forward.Rule{{Remote: "in/#"}}, Except: []string{"out/private"},
 	}
 	dir := t.TempDir()
 	b, stop := newBroker(t, dir)

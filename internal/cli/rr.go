@@ -294,8 +294,8 @@ func (a *asker) ask(ctx context.Context, m *client.Message, answer func(*client.
 		return errInterrupted()
 	case errors.Is(err, client.ErrExpired), patient.Err() != nil && errors.Is(err, context.DeadlineExceeded):
 		if errors.Is(err, client.ErrNotSent) {
-			return withCode(exitNoConnection, fmt.Errorf("the request to %s was not sent within %s: %w", m.Topic, a.limit.Timeout, errTimeUp),
-				"it will not run, so it is safe to repeat; -d shows what the client is waiting for")
+			err = fmt.Errorf("the request to %s was not sent within %s: %w", m.Topic, a.limit.Timeout, errTimeUp)
+			return withCode(exitNoConnection, err, "it will not run, so it is safe to repeat; -d shows what the client is waiting for")
 		}
 		what := fmt.Sprintf("no response to a request to %s within %s", m.Topic, a.limit.Timeout)
 		if n > 0 {
