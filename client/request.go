@@ -16,8 +16,8 @@ import (
 // With MQTT 5.0 and QoS 1 or 2, a request without a subscriber fails at once, with a *ReasonError.
 //
 // The response is expected on m.ResponseTopic. The default is a topic below response/CLIENT-ID/, or below the prefix
-// that the server suggests. Request subscribes to the topic, and leaves no subscription in a persistent session.
-// Handlers whose filters match the topic get the response too.
+// that the server suggests. Handlers whose filters match the topic get the response too. Request subscribes to the
+// topic, and leaves no subscription in a persistent session: it waits up to 250 ms to unsubscribe, even if ctx is done.
 //
 // If ctx is done before the request was sent, the request is withdrawn, and the error matches [ErrNotSent]. After any
 // other timeout, the request may have run. To keep it from running later, it expires on the server at the deadline of
@@ -52,7 +52,7 @@ func (c *Client) Request(ctx context.Context, m *Message) (*Received, error) {
 		return nil, notSent(err)
 	}
 	t := c.useResponseTopic(to, isGenerated)
-	defer c.releaseResponseTopic(ctx, t)
+	defer c.releaseResponseTopic(t)
 	ask := *m
 	ask.ResponseTopic = to
 	if len(ask.Correlation) == 0 {

@@ -197,6 +197,7 @@ func TestRequestLeavesNoSubscription(t *testing.T) {
 				t.Fatal(err)
 			}
 			topics[a.Topic] = true
+			wantTimeout(t, <-requestWithin(t, c, 0, client.Message{Topic: "ask", ResponseTopic: "late"}), true)
 			c.Close()
 			wait.Until(t, "no subscription", func() bool { return len(filtersOf(b, "c")) == 0 })
 		}

@@ -19,7 +19,7 @@ import (
 // has subscribed to the same topic, Request shares that subscription and leaves it alone.
 
 // unsubackTime is how long a finished request waits for its subscription to leave a persistent session.
-const unsubackTime = time.Second
+const unsubackTime = 250 * time.Millisecond
 
 // requests holds the pending requests. Client.mu guards it.
 type requests struct {
@@ -145,7 +145,7 @@ func (c *Client) subscribeToResponses(ctx context.Context, t *responseTopic, q p
 }
 
 // releaseResponseTopic ends a request's use of t. The last user unsubscribes.
-func (c *Client) releaseResponseTopic(ctx context.Context, t *responseTopic) {
+func (c *Client) releaseResponseTopic(t *responseTopic) {
 	c.mu.Lock()
 	t.users--
 	if t.users > 0 || t.stays {
@@ -160,12 +160,13 @@ func (c *Client) releaseResponseTopic(ctx context.Context, t *responseTopic) {
 	}
 	x := &call{kind: packet.UNSUBSCRIBE, filters: []string{t.name}, done: make(chan struct{})}
 	err := c.startCall(x)
+	isConnected := c.conn != nil
 	c.mu.Unlock()
-	if err != nil || c.o.SessionExpiry == 0 {
+	if err != nil || !isConnected || c.o.SessionExpiry == 0 {
 		return
 	}
-	// The program may exit next.
-	ctx, cancel := context.WithTimeout(ctx, unsubackTime)
+	// The program may exit next, especially after a timeout.
+	ctx, cancel := context.WithTimeout(context.Background(), unsubackTime)
 	defer cancel()
 	_, _ = c.awaitCall(ctx, x) // the call goes on, and the request has its result
 }
