@@ -247,10 +247,11 @@ func TestGatewayAndBackend(t *testing.T) {
 	sendFor(time.Second)
 	s.isCut.Store(true)
 	s.link.Reset()
+	firstInOutage := sent
 	sendFor(10 * time.Second)
 	s.crashGateway()
 	sendFor(10 * time.Second)
-	if line := fmt.Sprintf(`reading "sensors/oslo/q1" "%d"`, sent/2); s.got.count(line) > 0 {
+	if line := fmt.Sprintf(`reading "sensors/oslo/q1" "%d"`, firstInOutage); s.got.count(line) > 0 {
 		t.Fatalf("%s has crossed the cut link", line)
 	}
 	s.isCut.Store(false)
