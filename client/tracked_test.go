@@ -25,7 +25,8 @@ func TestParseOutcome(t *testing.T) {
 	}
 	want := client.Outcome{
 		ID: "01", Topic: "a", Published: at, Sender: "s", PacketID: 7, Client: "c",
-		Time: at.Add(time.Second), State: client.OutcomeRejected, Code: packet.NotAuthorized, Reason: "why", Uncertain: true, Retained: true,
+		Time: at.Add(time.Second), State: client.OutcomeRejected, Code: packet.NotAuthorized,
+		Reason: "why", Uncertain: true, Retained: true,
 	}
 	text, binary := sent, sent
 	text.CorrelationBase64 = nil
