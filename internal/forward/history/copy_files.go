@@ -82,7 +82,7 @@ func (c *copier) packParts(old *file, parts [][]*Record, written time.Time) (fil
 	p := c.progress
 	c.mu.Unlock()
 	for _, some := range parts {
-		content, err := encode(some, p)
+		content, err := encode(some, p, &c.encoding)
 		if err != nil {
 			return nil, nil, err
 		}

@@ -382,7 +382,7 @@ func (v *view) nextPiece(ctx context.Context, q Question, now time.Time) (*Piece
 		if len(some) == len(all) && f.name != "" && v.isIntact(f) {
 			p.Content, err = os.ReadFile(v.path(f))
 		} else {
-			p.Content, err = encode(some, progress{})
+			p.Content, err = encode(some, progress{}, &v.encoding)
 		}
 		if err == nil {
 			p.Earlier, err = v.earlier(ctx, i, all[:first], some)

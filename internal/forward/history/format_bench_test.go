@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/myelin-mqtt/myelin/internal/base/stint"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -20,7 +21,7 @@ func BenchmarkEncode(b *testing.B) {
 			}
 			b.ReportAllocs()
 			for b.Loop() {
-				if _, err := encode(all, progress{}); err != nil {
+				if _, err := encode(all, progress{}, new(stint.Work)); err != nil {
 					b.Fatal(err)
 				}
 			}
