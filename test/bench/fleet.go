@@ -5,10 +5,14 @@ package bench
 import (
 	"context"
 	"net"
+	"slices"
 	"sync/atomic"
 
 	"github.com/myelin-mqtt/myelin/internal/tools/load"
 )
+
+// ackLatencies are further figures of a fleet with a pace.
+var ackLatencies = []Figure{{"ack-p50", "median PUBACK, µs"}, {"ack-p99", "99th percentile of PUBACKs, µs"}}
 
 // fleetLoads lists the loads of a fleet: many devices send to a few backends, and each waits for its PUBACK.
 func fleetLoads() []Load {
@@ -32,7 +36,7 @@ func fleetLoads() []Load {
 			all[i].Trial = trySettled
 		}
 		if all[i].Plan.Rate > 0 {
-			all[i].Figures = latencies
+			all[i].Figures = slices.Concat(latencies, ackLatencies)
 		}
 	}
 	return all

@@ -20,6 +20,8 @@ var frontRows = []frontRow{
 	{load: "fleet-init-paced", title: "10,000 messages/s with TLS and the history"},
 	{"fleet-init-paced", "… median latency", "p50", inMilliseconds},
 	{"fleet-init-paced", "… 99th percentile of latency", "p99", inMilliseconds},
+	{"fleet-init-paced", "… median time until the PUBACK", "ack-p50", inMilliseconds},
+	{"fleet-init-paced", "… 99th percentile of that time", "ack-p99", inMilliseconds},
 	{load: "fleet-init", title: "… CPU time at full speed"},
 	{load: "p2p-q1", title: "batched: 100 publishers at full speed, with 20 messages in flight each"},
 	{"storm-rsa", "10,000 devices reconnect at once over TLS, with an RSA key", "seconds", stormTime},

@@ -138,7 +138,7 @@ func (x *trial) late(total int) error {
 	}
 	x.got["delivered"] = float64(total) / time.Since(from).Seconds()
 	stop()
-	x.got["alone"], x.got["beside"] = latency(alone, 50), latency(beside, 50)
+	x.got["alone"], x.got["beside"] = latency(alone.Latency, 50), latency(beside.Latency, 50)
 	x.got["ratio"] = x.got["beside"] / x.got["alone"]
 	return nil
 }

@@ -34,6 +34,7 @@ type Result struct {
 //	busy       how busy the broker's core was, in percent
 //	generator  the same for the generator's
 //	p50, p99   latency in microseconds, if the load has a pace
+//	ack-p50, ack-p99  the same for the acknowledgement
 type figures map[string]float64
 
 // Plan says what to run.
@@ -175,7 +176,8 @@ func delivering(ctx context.Context, l Load, p *process, plan Plan) (figures, er
 		"cpu": 1e6 * cpu / float64(x.Received), "rate": x.Rate(), "busy": 100 * cpu / x.Measured.Seconds(), "generator": 100 * x.Busy,
 	}
 	if l.Plan.Open() {
-		got["p50"], got["p99"] = latency(x, 50), latency(x, 99)
+		got["p50"], got["p99"] = latency(x.Latency, 50), latency(x.Latency, 99)
+		got["ack-p50"], got["ack-p99"] = latency(x.Ack, 50), latency(x.Ack, 99)
 	}
 	return got, nil
 }
@@ -225,6 +227,6 @@ func (p *process) options(v packet.Version) client.Options {
 }
 
 // latency returns a percentile in microseconds, from the time at which a message was due.
-func latency(r *load.Result, percentile float64) float64 {
-	return float64(r.Latency.Corrected.ValueAtPercentile(percentile)) / 1000
+func latency(t load.Times, percentile float64) float64 {
+	return float64(t.Corrected.ValueAtPercentile(percentile)) / 1000
 }
