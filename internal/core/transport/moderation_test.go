@@ -68,3 +68,32 @@ func TestCadence(t *testing.T) {
 		}
 	}
 }
+
+func TestPatience(t *testing.T) {
+	for _, x := range []struct {
+		name     string
+		requests []millis // of a connection that was opened at 0
+		next     millis
+		want     bool
+	}{
+		{"a sensor at 1 Hz", []millis{1000, 2000}, 3000, true},
+		{"its first message", nil, 1000, false},
+		{"its second message", []millis{1000}, 2000, true},
+		{"a sensor at 2 Hz", []millis{500, 1000, 1500}, 2000, false},
+		{"the shortest gaps", []millis{901}, 1802, true},
+		{"a gap that is too short", []millis{901}, 1801, false},
+		{"the second of two messages in a row", []millis{1000, 2000}, 2010, false},
+		{"a sensor with QoS 2", []millis{1000, 1020, 2000, 2020}, 3000, false},
+		{"one of a pool of 200 that begins after a pause", []millis{600, 1200}, 9000, false},
+		{"the same in its second round", []millis{600, 1200, 9000}, 9700, false},
+		{"the time wraps around", []millis{64_000, 65_000}, 464, true},
+	} {
+		c := newCadence(0)
+		for _, at := range x.requests {
+			c = c.after(at)
+		}
+		if got := c.isPatient(x.next); got != x.want {
+			t.Errorf("%s: patient is %t, want %t", x.name, got, x.want)
+		}
+	}
+}
