@@ -219,9 +219,7 @@ func (i *inspection) readKeys() error {
 		return nil
 	}
 	text, _ := readable.Text(b) // lines that are not understood are ignored
-	if err := readable.CheckLineEnds(text); err != nil {
-		i.warn("%s: %v", i.keylog, err)
-	} else if i.keys.Add(text) == 0 {
+	if i.keys.Add(text) == 0 {
 		i.warn("%s has no keys in SSLKEYLOGFILE format", i.keylog)
 	}
 	return file.Close()
@@ -302,8 +300,6 @@ func (i *inspection) text(name string, text []byte) error {
 	utf8, err := readable.Text(text)
 	if err != nil {
 		err = errors.New("it is not UTF-8")
-	} else {
-		err = readable.CheckLineEnds(utf8)
 	}
 	var (
 		frames []hextext.Frame

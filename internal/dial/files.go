@@ -162,9 +162,6 @@ func read(what, name string) ([]byte, error) {
 		return nil, &fileError{what: what, name: name, err: err}
 	}
 	if text, _ := readable.Text(b); bytes.Contains(text, []byte("-----BEGIN ")) { // PEM is text, other formats are binary
-		if err := readable.CheckLineEnds(text); err != nil {
-			return nil, &fileError{what: what, name: name, err: err}
-		}
 		return text, nil
 	}
 	return b, nil

@@ -83,9 +83,8 @@ func parse(name string, text []byte) ([]line, error) {
 		return nil, errors.New(base + ": the file is saved as UTF-16, which Mosquitto cannot read: save it as UTF-8")
 	case bytes.HasPrefix(text, []byte("\xef\xbb\xbf")):
 		return nil, errors.New(base + ": the file starts with a byte-order mark, which Mosquitto cannot read: save it as UTF-8 without one")
-	}
-	if err := readable.CheckLineEnds(text); err != nil {
-		return nil, fmt.Errorf("%s: %w", filepath.Base(name), err)
+	case readable.HasCRLineEnds(text):
+		return nil, errors.New(base + ": the lines end with CR alone, which Mosquitto cannot read: save the file with LF or CRLF")
 	}
 	var all []line
 	for i, s := range strings.Split(string(text), "\n") {

@@ -139,6 +139,10 @@ func description() object {
 
 // schemaOf is the schema of a type; a struct's goes into named, and is referred to.
 func schemaOf(t reflect.Type, named object) object {
+	if t == reflect.TypeFor[api.FileParam]() {
+		text := object{"type": "string"}
+		return object{"oneOf": []object{text, {"type": "object", "required": []string{"base64"}, "properties": object{"base64": text}}}}
+	}
 	switch t {
 	case reflect.TypeFor[time.Time]():
 		return object{"type": "string", "format": "date-time"}

@@ -20,8 +20,8 @@ func TestJunkIsRefusedByItsShape(t *testing.T) {
 }
 
 func TestLinesThatEndWithCRAreNotOneComment(t *testing.T) {
-	_, faults := Parse("acl", Mosquitto, []byte("# sensors\ruser a\rtopic a/#\r"))
-	if !strings.Contains(faults.Error(), "CR alone") {
-		t.Errorf("got %q, want an error about CR", faults.Error())
+	_, faults := Parse("acl", Mosquitto, []byte("# sensors\ruser a\rtopic a/#\rnonsense\r"))
+	if len(faults) != 1 || faults[0].Line != 4 {
+		t.Errorf("got %q, want only an error in line 4", faults.Error())
 	}
 }

@@ -43,9 +43,6 @@ func Parse(name, format string, text []byte) (*Policy, fault.Faults) {
 	ext := strings.ToLower(filepath.Ext(name))
 	if format == Mosquitto || (format == Auto && ext != ".yaml" && ext != ".yml") {
 		text, _ := readable.Text(text) // its comments may have any encoding
-		if err := readable.CheckLineEnds(text); err != nil {
-			return nil, fault.Faults{{Where: name, What: err.Error()}}
-		}
 		return parseMosquitto(name, text)
 	}
 	if faults := yamlfile.CheckFirstKey[policyText](name, text); faults != nil {

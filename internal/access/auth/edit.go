@@ -70,9 +70,6 @@ func HashPlain(file, hash string) error {
 		if err != nil {
 			return nil, err
 		}
-		if err := readable.CheckLineEnds(text); err != nil {
-			return nil, fault.Faults{{Where: file, What: err.Error()}}
-		}
 		lines := strings.SplitAfter(string(text), "\n")
 		for i, l := range lines {
 			l = strings.TrimRight(l, "\r\n")

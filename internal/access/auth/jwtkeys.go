@@ -150,9 +150,6 @@ func beginsWithPublicDER(b []byte) bool {
 }
 
 func parsePEM(text []byte) (keys []tokenKey, err error) {
-	if err := readable.CheckLineEnds(text); err != nil {
-		return nil, err
-	}
 	for b, rest := pem.Decode(text); b != nil; b, rest = pem.Decode(rest) {
 		var key any
 		switch b.Type {

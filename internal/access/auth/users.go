@@ -53,9 +53,6 @@ func parseUsers(name string, file, key []byte) (*users, fault.Faults) {
 		faults = append(faults, fault.Fault{Where: name, Line: line, What: err.Error(), Hint: fault.Of(err)[0].Hint})
 	}
 	text, _ := readable.Text(file) // a name that is not UTF-8 makes its line invalid
-	if err := readable.CheckLineEnds(text); err != nil {
-		return u, fault.Faults{{Where: name, What: err.Error()}}
-	}
 	lines := map[string]int{}
 	u.lines = lines
 	n := 0

@@ -129,10 +129,6 @@ func (l *loader) read(file string) []byte {
 		return nil
 	}
 	if plain, _ := readable.Text(text); bytes.Contains(plain, []byte("-----BEGIN ")) { // PEM is text, DER is binary
-		if err := readable.CheckLineEnds(plain); err != nil {
-			l.fault(file, err.Error(), "")
-			return nil
-		}
 		return plain
 	}
 	return text

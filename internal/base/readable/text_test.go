@@ -11,6 +11,9 @@ func TestText(t *testing.T) {
 		"\xEF\xBB\xBFa: ü":                      "a: ü",
 		"\xFF\xFEa\x00\xFC\x00\n\x00":           "aü\n",
 		"\xFE\xFF\x00a\x00\xFC\xD8\x3D\xDE\x00": "aü😀",
+		"# a\rb\r":                              "# a\nb\n",
+		"a\rb\n":                                "a\nb\n",
+		"a\rb\nc":                               "a\rb\nc",
 		"":                                      "",
 	} {
 		if got, err := Text([]byte(file)); string(got) != want || err != nil {
@@ -21,13 +24,5 @@ func TestText(t *testing.T) {
 	var e *Encoding
 	if !errors.As(err, &e) || e.At("f") != "f:2" || len(got) != 18 {
 		t.Errorf("%q, %v", got, err)
-	}
-}
-
-func TestCheckLineEnds(t *testing.T) {
-	for text, refused := range map[string]bool{"a\rb\r": true, "a\rb\n": true, "a\r\nb\r\n": false, "a\rb\nc": false, "a\r": false} {
-		if err := CheckLineEnds([]byte(text)); (err != nil) != refused {
-			t.Errorf("%q: got %v, want an error: %v", text, err, refused)
-		}
 	}
 }

@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -153,9 +151,9 @@ func limitOf(u User, attribute string) (limit float64, problem string) {
 	if text == "" {
 		return 0, "the attribute " + attribute + " is missing"
 	}
-	limit, err := strconv.ParseFloat(strings.TrimSpace(text), 64)
-	if err != nil || math.IsNaN(limit) || math.IsInf(limit, 0) {
-		return 0, "the attribute " + attribute + " is not a number"
+	limit, err := ParseLimit(text)
+	if err != nil {
+		return 0, "the attribute " + attribute + " " + err.Error()
 	}
 	return limit, ""
 }

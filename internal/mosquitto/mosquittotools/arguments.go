@@ -105,9 +105,6 @@ func (s *settings) readFile(path string) error {
 		return failuref(exitFailure, "Error: read the options: %v", err)
 	}
 	text, _ := readable.Text(b) // options that are not UTF-8 are refused later
-	if err := readable.CheckLineEnds(text); err != nil {
-		return misusef("%s: %v", path, err)
-	}
 	lines := bufio.NewScanner(bytes.NewReader(text))
 	lines.Buffer(nil, len(text)+1)
 	for n := 1; lines.Scan(); n++ {

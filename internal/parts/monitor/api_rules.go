@@ -2,7 +2,6 @@ package monitor
 
 import (
 	"cmp"
-	"strconv"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
@@ -80,9 +79,9 @@ func limit(name, text string) (x *float64, err error) {
 	if text == "" {
 		return x, nil
 	}
-	number, err := strconv.ParseFloat(text, 64)
+	number, err := probe.ParseLimit(text)
 	if err != nil {
-		return nil, api.BadRequest(name+": "+fault.Quote(text)+" is not a number", "for example -15 or 0.5, without a unit")
+		return nil, api.BadRequest(name+": "+fault.Quote(text)+" "+err.Error(), "for example -15, 0.5 or 1500, without a unit")
 	}
 	return &number, nil
 }

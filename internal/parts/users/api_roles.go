@@ -61,7 +61,11 @@ type EndedSubscription struct {
 
 func setRole(ctx context.Context, e editor, in *setRoleIn) (RoleChange, error) {
 	c := RoleChange{Role: in.Role, Stored: !in.DryRun, Some: []EndedSubscription{}}
-	after, err := e.SetRole(ctx, e.by, in.Role, []byte(in.Rules), uint64(in.Version), true)
+	rules, err := in.Rules.Text("rules")
+	if err != nil {
+		return c, err
+	}
+	after, err := e.SetRole(ctx, e.by, in.Role, rules, uint64(in.Version), true)
 	if err != nil {
 		return c, err
 	}
@@ -71,7 +75,7 @@ func setRole(ctx context.Context, e editor, in *setRoleIn) (RoleChange, error) {
 	c.Waiting = lost.waiting
 	c.Some = append(c.Some, lost.first...)
 	if !in.DryRun {
-		_, err = e.SetRole(ctx, e.by, in.Role, []byte(in.Rules), uint64(in.Version), false)
+		_, err = e.SetRole(ctx, e.by, in.Role, rules, uint64(in.Version), false)
 	}
 	return c, err
 }

@@ -283,13 +283,6 @@ func TestImportFitsTheMemory(t *testing.T) {
 	}
 }
 
-func TestImportNamesLinesThatEndWithCR(t *testing.T) {
-	_, err := open(t, "").Import(t.Context(), Actor{}, []byte("# sensors\ruser\rlamp\r"), ImportOptions{})
-	if err == nil || !strings.Contains(err.Error(), "CR alone") {
-		t.Errorf("got %v, want an error about CR", err)
-	}
-}
-
 func FuzzImport(f *testing.F) {
 	for _, text := range []string{"user;roles\na;b c", "sep=\"\na", "a:$6$b", `{"user":"a","attributes":{"b":"c"}}`} {
 		f.Add([]byte(text))

@@ -47,3 +47,25 @@ func TestErrorsNameTheColumnOrTheRow(t *testing.T) {
 		}
 	}
 }
+
+func TestTextAroundATableIsNoUser(t *testing.T) {
+	k := open(t, "")
+	for text, want := range map[string]string{ // part of the error, or "" if the file has two users
+		"Devices, May 2027\nuser;kind\nada;other\nbob;other":              "",
+		"Devices,\nSite:,North\nUser Name,Client Id\nada,a\nbob,b":        "",
+		"Devices\n\nuser\nada\nbob":                                       "",
+		"All devices\nuser\nada\n2 bob":                                   "",
+		"Devices\n\nuser,kind\nada,toaster":                               "file:4:",
+		"ada\nuser\nzoe":                                                  "there is no user column",
+		"ada,hunter2\nuser,password\nzoe,secret":                          "there is no user column",
+		"user,kind\nada,other\nbob,other\n2 devices,":                     "looks like a footer",
+		"user\nada\nbob\n2 devices":                                       "looks like a footer",
+		"user,kind\nada,other\nbob,other\n,\nChecked by the night shift,": "looks like a footer",
+		"user,password\nada,gr\ufffdn":                                    "damaged character",
+	} {
+		got, err := k.Import(t.Context(), Actor{}, []byte(text), ImportOptions{DryRun: true})
+		if (want == "" && (err != nil || got.Added < 2)) || !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%q: got %d users and %v, want %q", text, got.Added, err, want)
+		}
+	}
+}

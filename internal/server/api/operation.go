@@ -3,7 +3,6 @@ package api
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"maps"
 	"net/http"
 	"reflect"
@@ -177,9 +176,3 @@ func (SecretParam) String() string { return "..." }
 
 // None is the input type of an operation that has no parameters.
 type None struct{}
-
-// FileParam is a parameter that a command reads from a file. It is not logged.
-type FileParam string
-
-// String returns only the size.
-func (t FileParam) String() string { return fmt.Sprint(len(t), " bytes") }

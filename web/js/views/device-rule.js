@@ -286,9 +286,6 @@ function silenceTick(value) {
   return seconds > 0 && checkbox(`Also when no value arrives for ${span(seconds)}`, props)
 }
 
-/** Turns 5,5 into 5.5. The comma in 1,000 is ambiguous, so it stays. @param {string} text */
-const withDecimalPoint = (text) => text.replace(/^(?![-+]?[1-9]\d{0,2},\d{3}$)([-+]?\d*),(\d+)$/, '$1.$2')
-
 /**
  * What the dialog does not show of a replaced rule is kept: its severity, and the other end of a range.
  *
@@ -304,7 +301,7 @@ async function save(it, value, { condition, replaced }, form, page) {
   const filter = text('filter') === value.filter ? undefined : text('filter')
   const about = { value: value.name, filter, role, attribute, severity: replaced?.severity }
   if (condition !== 'silent') {
-    const typed = value.numeric ? withDecimalPoint(text(condition)) : text(condition)
+    const typed = text(condition)
     const state = statesOf(value).find(({ word }) => word.toLowerCase() === typed.toLowerCase())
     const hasOwnLimit = !form.has(condition)
     const limit = {
