@@ -13,7 +13,7 @@ import { formInUse, showAtField } from './parts/field-error.js'
 import { logo } from './parts/logo.js'
 import { mark } from './parts/state.js'
 import { theme } from './parts/theme.js'
-import { abandonSecrets, reminders, unsavedSecrets } from './parts/unsaved.js'
+import { abandonSecrets, dropNeedless, passwordPaths, reminder, unsavedSecrets } from './parts/unsaved.js'
 import { rail, tabs } from './rail.js'
 
 /** @import { Answer, Problem, Query } from './api.js' */
@@ -60,6 +60,7 @@ const watch = connect((message) => {
   } else {
     answers.set(message.answer.path, message.answer)
     if (message.answer.status === 401) return checkLogin()
+    if (message.answer.status === 200 && dropNeedless(message.answer.path, message.answer.body)) follow()
   }
   schedule()
 })
@@ -110,6 +111,7 @@ function follow(retry = false) {
   for (const name of Object.keys(shown.last)) if (!(name in shown.queries)) delete shown.last[name]
   const paths = new Set(Object.values(shown.queries).map((query) => query.path))
   for (const { path } of Object.values(concernQueries)) paths.add(path)
+  for (const path of passwordPaths()) paths.add(path)
   if (leadsToLocations(visitor, shown.name)) paths.add(agentsPath)
   for (const path of answers.keys()) if (!paths.has(path)) answers.delete(path)
   for (const path of paths) if (path.length > longestPath) answers.set(path, tooLong(path))
@@ -168,7 +170,7 @@ function render() {
       'main',
       { key: `view-${shown.name}`, id: 'main', tabIndex: -1, class: shown.name },
       lostAt && lost(lostAt),
-      reminders(page()),
+      reminder(page()),
       tabs(entries, shown.name),
       h('div.view', { key: 'view', class: lostAt ? 'old' : '' }, view),
     ),

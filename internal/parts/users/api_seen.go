@@ -10,6 +10,7 @@ type Seen struct {
 	At       time.Time `json:"at,omitzero" doc:"Absent if unknown."`
 	ClientID string    `json:"client_id,omitempty"`
 	Address  string    `json:"address,omitempty"`
+	Password string    `json:"password,omitempty" wide:"1" doc:"used if this node has seen a login with the current password, otherwise unused. Absent if there is no such user."`
 }
 
 type seenIn struct {
@@ -17,5 +18,6 @@ type seenIn struct {
 }
 
 func seen(_ context.Context, e editor, in *seenIn) (Seen, error) {
-	return Seen(e.LastVisit(in.User)), nil
+	last := e.LastVisit(in.User)
+	return Seen{At: last.At, ClientID: last.ClientID, Address: last.Address, Password: e.PasswordState(in.User)}, nil
 }

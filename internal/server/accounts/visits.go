@@ -14,6 +14,8 @@ import (
 type Visit struct {
 	At                time.Time
 	ClientID, Address string
+
+	password string // the hash that the user had then
 }
 
 // recentUsers is the minimum number of users whose last visit is remembered.
@@ -43,7 +45,7 @@ func (s *Service) Connected(c *broker.Client, now time.Time) {
 	if v.newer == nil || len(v.newer) == recentUsers {
 		v.newer, v.older = map[visitor]Visit{}, v.newer
 	}
-	v.newer[visitor{u.ID, u.Name}] = Visit{now, strings.Clone(phrase.Shorten(c.ID, 256)), c.Address}
+	v.newer[visitor{u.ID, u.Name}] = Visit{now, strings.Clone(phrase.Shorten(c.ID, 256)), c.Address, u.Password}
 }
 
 // LastVisit returns the last connection of a user to this node. It is zero if none is known.
@@ -56,4 +58,17 @@ func (s *Service) LastVisit(user string) Visit {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return cmp.Or(v.newer[visitor{u.ID, u.Name}], v.older[visitor{u.ID, u.Name}])
+}
+
+// PasswordState says whether a user has logged in at this node with its current password. It is "used" or "unused", or
+// empty if there is no such user.
+func (s *Service) PasswordState(user string) string {
+	u := s.o.Table.User(user)
+	if u == nil {
+		return ""
+	}
+	if last := s.LastVisit(user); !last.At.IsZero() && last.password == u.Password && u.OldPassword == "" {
+		return "used"
+	}
+	return "unused"
 }

@@ -10,7 +10,7 @@ import { head, section } from '../parts/head.js'
 import { deviceAddress } from '../parts/links.js'
 import { withPassword } from '../parts/password.js'
 import { deviceSettings } from '../parts/secret.js'
-import { keepSecret } from '../parts/unsaved.js'
+import { keepPassword } from '../parts/unsaved.js'
 import { view } from '../view.js'
 import { importList } from './add-list.js'
 
@@ -146,7 +146,7 @@ async function add(values, page) {
   if (added && base && base !== 'zigbee2mqtt') await allowBase(added.user, base, page)
   for (const all of added ? values.getAll('all') : [])
     await alertForAll(String(all), base || 'zigbee2mqtt', page)
-  if (added?.password) keepSecret(`the password of ${name(added.user)}`, added.password)
+  if (added?.password) keepPassword(added.user, added.password)
   page.remember({ added })
 }
 

@@ -66,6 +66,7 @@ export function userFacts(it, page) {
     Login: it.stored
       ? it.plain && 'also without TLS'
       : `from a file${it.password ? '' : ', without a password'}`,
+    Password: it.old_password && 'The old password still works, until the device first uses the new one.',
   }
   return h(
     'dl.facts',

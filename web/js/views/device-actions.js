@@ -8,7 +8,7 @@ import { dialog } from '../parts/dialog.js'
 import { menu } from '../parts/menu.js'
 import { allowPlain, requireTLS } from '../parts/plain.js'
 import { publish } from '../parts/publish.js'
-import { keepSecret } from '../parts/unsaved.js'
+import { keepPassword } from '../parts/unsaved.js'
 import { removeDevice } from './device-removal.js'
 
 /** @import { Answer } from '../api.js' */
@@ -166,7 +166,7 @@ export const renewPassword = (it, page) =>
     async run(form) {
       const answer = await page.act('POST', pathOf(it, '/password'), { revoke: form.has('revoke') })
       if (!answer) return false
-      keepSecret(`the password of ${name(it.name)}`, answer.password)
+      keepPassword(it.name, answer.password)
       page.remember({ renewed: { ...answer, user: it.name } })
       setTimeout(() => scrollTo(0, 0)) // after the dialog has returned the focus
       return true
