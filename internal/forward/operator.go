@@ -66,8 +66,13 @@ func (q *Queue) skip(ctx context.Context, id string, skipped *Rejected) error {
 	if q.spec.Holds {
 		return errHolds
 	}
-	if q.Status().Backlog == 0 {
+	status := q.Status()
+	if status.Backlog == 0 {
 		return errEmpty
+	}
+	reason := "an operator has skipped it; if an answer was lost, a retry may deliver it twice"
+	if status.Error != "" && !status.ErrorAt.Before(status.Oldest) {
+		reason += "; the last error was: " + status.Error
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
@@ -87,7 +92,7 @@ func (q *Queue) skip(ctx context.Context, id string, skipped *Rejected) error {
 			if id != "" && id != QueuedID(&m) {
 				return errNotFirst
 			}
-			*skipped = rejected(&m, "an operator has skipped it; if an answer was lost, a retry may deliver it twice")
+			*skipped = rejected(&m, reason)
 			if err := q.setAside(ctx, &m, *skipped); err != nil {
 				return err
 			}

@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 	"math"
+	"strconv"
+	"strings"
 	"testing"
 
+	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
@@ -34,6 +37,9 @@ func TestSkipConcernsTheStuckMessage(t *testing.T) {
 		}
 		skipped, err := s.Skip(t.Context(), "sink", stuckAt("2"))
 		must(t, err)
+		if !strings.HasSuffix(skipped.Reason, "the last error was: 400") {
+			t.Errorf("got the reason %q, want the destination's error", skipped.Reason)
+		}
 		wait.Until(t, "two dead letters", func() bool { return s.status().Rejected == 2 && s.status().Backlog == 0 })
 		if x := s.status(); x.Stuck != nil || skipped.Message.Topic != "a/2" {
 			t.Errorf("got %+v after skipping %s, want no stuck message after a/2", x, skipped.Message.Topic)
@@ -70,6 +76,45 @@ func TestDiscardConcernsWhatWasSeen(t *testing.T) {
 		await(0)
 		if x := s.status(); x.Drops[dropDiscarded] != 3 || len(x.Drops) != 1 || !x.DroppedAt.IsZero() {
 			t.Errorf("got %+v, want 3 discarded messages that raise no alert", x)
+		}
+	})
+}
+
+func TestNoMessageIsStuckWhileTheDestinationIsAtFault(t *testing.T) {
+	eachShape(t, func(t *testing.T, s *site, _ *destination) {
+		must(t, s.Apply([]Spec{{Name: "sink", Filters: Patient([]string{"a/#"}), Work: func(ctx context.Context, q *Queue) error {
+			return q.Batches(ctx, BatchOptions{LookAhead: true}, func(context.Context, Batch) error {
+				return Transient(errors.New("401"), "401")
+			})
+		}}}))
+		s.publish(1, "1")
+		wait.Until(t, "the outage", func() bool { return s.status().State == Waiting })
+		if m := s.status().Stuck; m != nil {
+			t.Errorf("got the stuck message %s, want none", m.Topic)
+		}
+	})
+}
+
+func TestEveryDeadLetterCanBeListed(t *testing.T) {
+	eachShape(t, func(t *testing.T, s *site, d *destination) {
+		must(t, s.Apply([]Spec{d.spec("a/#")}))
+		q, err := s.Queue("sink")
+		must(t, err)
+		const total = maxListed + 30
+		for i := range total {
+			m := &Message{Message: packet.Message{Topic: strconv.Itoa(i)}}
+			must(t, q.setAside(t.Context(), m, rejected(m, "no")))
+		}
+		for offset, want := range map[int]int{0: 20, maxListed - 10: 20, maxListed + 15: 15, total: 0} {
+			all, err := q.RejectedFrom(t.Context(), offset, 20)
+			if len(all) != want || err != nil {
+				t.Errorf("from %d: got %d messages and %v, want %d", offset, len(all), err, want)
+			}
+			for i, r := range all {
+				if r.Message.Topic != strconv.Itoa(offset+i) {
+					t.Fatalf("from %d: got message %s in place %d", offset, r.Message.Topic, i)
+				}
+			}
 		}
 	})
 }

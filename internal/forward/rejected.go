@@ -189,10 +189,12 @@ func (q *Queue) moveAside(ctx context.Context, m *Message, record []byte) error 
 // records to remove from the front of each group. Reading stops early once the records that f has kept reach maxListed
 // or maxListedBytes. The caller holds asideMu.
 func (q *Queue) readAside(ctx context.Context, limit int, f func(records []store.Replacement) (remove int, _ error)) error {
-	left := min(limit, q.countAside())
-	kept := 0
-	keptBytes := 0
-	if left == 0 {
+	return q.withAside(ctx, func(r store.ForwardReader) error { return q.fetchAside(ctx, r, limit, f) })
+}
+
+// withAside calls f with a reader of the rejected messages, unless there are none. The caller holds asideMu.
+func (q *Queue) withAside(ctx context.Context, f func(store.ForwardReader) error) error {
+	if q.countAside() == 0 {
 		return nil
 	}
 	r, err := privileged.Of(q.Broker).ReadForward(ctx, q.asideID(), maxListed, maxListedBytes)
@@ -200,6 +202,14 @@ func (q *Queue) readAside(ctx context.Context, limit int, f func(records []store
 		return err
 	}
 	defer r.Close()
+	return f(r)
+}
+
+// fetchAside does the work of readAside with an open reader.
+func (q *Queue) fetchAside(ctx context.Context, r store.ForwardReader, limit int, f func([]store.Replacement) (int, error)) error {
+	left := min(limit, q.countAside())
+	kept := 0
+	keptBytes := 0
 	for left > 0 && kept < maxListed && keptBytes < maxListedBytes {
 		limited, cancel := context.WithTimeout(ctx, editTime)
 		all, err := r.Fetch(limited)
@@ -236,9 +246,14 @@ func (q *Queue) countAside() int {
 // listing caches the last result of Queue.Rejected. The web page asks for it every second, and each read of the session
 // would write to the disk.
 type listing struct {
-	all      []Rejected
-	messages int
-	bytes    int64
+	all []Rejected
+	of  listingKey
+}
+
+type listingKey struct {
+	offset, limit int
+	messages      int
+	bytes         int64
 }
 
 // These constants limit how much Rejected returns, and how much Retry moves at a time.
@@ -248,27 +263,52 @@ const (
 )
 
 // Rejected returns the oldest messages that are set aside, up to a few megabytes. Any node can answer.
-func (q *Queue) Rejected(ctx context.Context) (all []Rejected, err error) {
+func (q *Queue) Rejected(ctx context.Context) ([]Rejected, error) {
+	return q.RejectedFrom(ctx, 0, maxListed)
+}
+
+// RejectedFrom is like Rejected, but skips the oldest offset messages and returns at most limit.
+func (q *Queue) RejectedFrom(ctx context.Context, offset, limit int) (all []Rejected, err error) {
 	q.asideMu.Lock()
 	defer q.asideMu.Unlock()
 	s, _ := q.Broker.Session(q.asideID())
-	if k := q.listed.Value(); k != nil && k.messages == s.Queued+s.Inflight && k.bytes == s.Bytes {
+	key := listingKey{offset, limit, s.Queued + s.Inflight, s.Bytes}
+	if k := q.listed.Value(); k != nil && k.of == key {
 		return slices.Clone(k.all), nil
 	}
 	size := 0
-	err = q.readAside(ctx, maxListed, func(records []store.Replacement) (int, error) {
-		for ; len(records) > 0 && size < maxListedBytes; records = records[1:] {
-			r, err := decode(bytes.Clone(records[0].Payload)) // the caller may change it
-			if err != nil {
-				r.Reason = "the record is damaged"
-			}
-			all = append(all, r)
-			size += len(records[0].Payload)
+	hasRoom := func() bool { return len(all) < limit && size < maxListedBytes }
+	add := func(record []byte) {
+		r, err := decode(bytes.Clone(record)) // the caller may change it
+		if err != nil {
+			r.Reason = "the record is damaged"
 		}
-		return 0, nil
+		all = append(all, r)
+		size += len(record)
+	}
+	err = q.withAside(ctx, func(r store.ForwardReader) error {
+		fetched := 0
+		err := q.fetchAside(ctx, r, math.MaxInt, func(records []store.Replacement) (int, error) {
+			for _, record := range records {
+				if fetched >= offset && hasRoom() {
+					add(record.Payload)
+				}
+				fetched++
+			}
+			return 0, nil
+		})
+		// The reader's window is full now, so the messages beyond it keep their places.
+		for index := max(offset-fetched, 0); err == nil && hasRoom(); index++ {
+			m, ok := r.Peek(index)
+			if !ok {
+				break
+			}
+			add(m.Msg.Payload())
+		}
+		return err
 	})
 	if err == nil {
-		q.listed = weak.Make(&listing{slices.Clone(all), s.Queued + s.Inflight, s.Bytes})
+		q.listed = weak.Make(&listing{slices.Clone(all), key})
 	}
 	return all, err
 }

@@ -45,8 +45,8 @@ func (a *API) operations() []api.Operation {
 		forwardOp(a, "forward-resume", post, one+"/resume", api.Operate, "Resume forwarding.", pauseForward(false)),
 		api.Op("forward-skip", post, one+"/skip", api.Operate,
 			"Move the first queued message to the dead-letter queue and show it.", a.skipMessage),
-		forwardOp(a, "forward-rejected", get, one+"/rejected", api.Read,
-			"List the dead-letter queue, oldest first, with the reason for each rejection.", rejectedMessages),
+		api.Op("forward-rejected", get, one+"/rejected", api.Read,
+			"List the dead-letter queue, oldest first, with the reason for each rejection.", a.rejectedMessages),
 		forwardOp(a, "forward-retry", post, one+"/retry", api.Operate, "Move dead letters back to the end of the queue.", retryMessages),
 		api.Op("forward-discard", post, one+"/discard", api.Admin, "Delete dead letters for good.", a.discardMessages),
 		forwardOp(a, "forward-delete", del, one, api.Admin,
@@ -73,6 +73,7 @@ type Forward struct {
 	Rejected       int               `json:"rejected" doc:"Messages in the dead-letter queue."`
 	Dropped        uint64            `json:"dropped" doc:"Lost messages."`
 	Problem        string            `json:"problem,omitempty" doc:"Why the forward is waiting, or what is failing while it is up."`
+	Health         string            `json:"health,omitempty" show:"json" doc:"Absent if nothing is wrong. blocked: nothing is forwarded. degraded: it works, apart from the problem. dead_letters: it works or is paused, and has dead letters."`
 	Hint           string            `json:"hint,omitempty" doc:"Suggested fix."`
 	Stuck          *StuckMessage     `json:"stuck,omitempty" show:"json" doc:"The first queued message, while a sink waits because its destination refuses it."`
 	Destination    string            `json:"destination,omitempty" wide:"1"`
@@ -112,8 +113,12 @@ func describeForward(s *forward.Status) Forward {
 			f.Dropped += n
 		}
 	}
+	if s.Rejected > 0 {
+		f.Health = "dead_letters"
+	}
 	switch {
 	case s.State == forward.Waiting:
+		f.Health = "blocked"
 		f.Problem = s.Error
 		f.Hint = s.Hint
 	case s.State == forward.Removed:
@@ -121,6 +126,7 @@ func describeForward(s *forward.Status) Forward {
 	case s.State == forward.Paused:
 		f.Hint = "`myelin ctl forward resume " + s.Name + "` lets it go on"
 	case s.Warning.What != "":
+		f.Health = "degraded"
 		f.Problem = s.Warning.What
 		f.Hint = s.Warning.Hint
 	case s.Rejected > 0:

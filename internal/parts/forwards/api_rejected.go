@@ -96,28 +96,49 @@ func describeRejected(r *forward.Rejected) RejectedMessage {
 	}
 }
 
-// RejectedMessages has the oldest messages that are set aside.
+// RejectedMessages has some of the messages that are set aside, oldest first.
 type RejectedMessages struct {
 	api.Page[RejectedMessage]
-	Total int `json:"total" doc:"Total number of dead letters. The list is limited to 1,000 messages or about 2 MiB."`
+	Total  int `json:"total" doc:"Total number of dead letters. The list is limited to 1,000 messages or about 2 MiB."`
+	Offset int `json:"offset,omitempty" doc:"Number of older dead letters that were skipped."`
 }
 
-// Note returns a remark if the list is incomplete, and otherwise "".
+// Note returns a remark if more dead letters follow, and otherwise "".
 func (p RejectedMessages) Note() string {
-	if len(p.Items) >= p.Total {
+	end := p.Offset + len(p.Items)
+	if end >= p.Total {
 		return ""
 	}
-	return fmt.Sprintf("showing the oldest %d of %d; a retry includes the rest", len(p.Items), p.Total)
+	return fmt.Sprintf("showing %d to %d of %d; --offset %d lists the next, and a retry includes all", p.Offset+1, end, p.Total, end)
 }
 
-func rejectedMessages(ctx context.Context, _ *forward.Set, q *forward.Queue) (page RejectedMessages, _ error) {
+type rejectedIn struct {
+	forwardIn
+	Offset int `query:"offset" doc:"Skip this many of the oldest dead letters."`
+	Count  int `query:"count" def:"1000" doc:"Maximum number of results, 1 to 1000."`
+}
+
+func (a *API) rejectedMessages(ctx context.Context, _ *api.Server, in *rejectedIn) (page RejectedMessages, _ error) {
+	q, err := a.queue(in.Forward)
+	switch {
+	case err != nil:
+		return page, err
+	case in.Offset < 0:
+		return page, api.BadRequest("offset: must not be negative", "")
+	case in.Count < 1 || in.Count > 1000:
+		return page, api.BadRequest("count: must be 1 to 1000", "use offset for more")
+	}
 	total := q.Status().Rejected // first, so that a new rejection does not make the list seem incomplete
-	all, err := q.Rejected(ctx)
+	all, err := q.RejectedFrom(ctx, in.Offset, in.Count)
 	for i := range all {
 		page.Items = append(page.Items, describeRejected(&all[i]))
 	}
-	page.Total = max(total, len(all))
-	return page, err
+	page.Offset = in.Offset
+	page.Total = total
+	if len(all) > 0 {
+		page.Total = max(total, in.Offset+len(all))
+	}
+	return page, asProblem(err)
 }
 
 // Retried reports how many rejected messages were put back into the queue.

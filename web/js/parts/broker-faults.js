@@ -167,9 +167,6 @@ export const faultNotes = (answers, now) =>
       ),
     )
 
-/** @param {Answer<'/forwards'>['items'][number]} it */
-const onlyRejects = (it) => it.rejected > 0 && it.state !== 'waiting'
-
 /**
  * The bridges and sinks whose destinations do not take their messages.
  *
@@ -178,16 +175,17 @@ const onlyRejects = (it) => it.rejected > 0 && it.state !== 'waiting'
  */
 export const forwardFaults = (all) =>
   all
-    .filter((it) => it.problem || it.rejected > 0)
+    .filter((it) => it.health)
     .map((it) => ({
-      title: onlyRejects(it) ? `${name(it.name)} has messages in its dead-letter queue` : forwardTrouble(it),
+      title: forwardTrouble(it),
       probe: `forward ${it.name}`,
       critical: Boolean(it.problem && it.drops?.queue_full),
       causes: [it.problem ?? it.last_error ?? ''].filter(Boolean),
       advice: [
-        onlyRejects(it)
-          ? `Rejected messages: ${count(it.rejected)}. `
-          : it.backlog > 0 && `Messages waiting: ${count(it.backlog)}. `,
+        it.health !== 'dead_letters' && [
+          it.backlog > 0 && `Messages waiting: ${count(it.backlog)}. `,
+          it.rejected > 0 && `Rejected messages: ${count(it.rejected)}. `,
+        ],
         h('a', { href: '#/forwards' }, 'Show forwards'),
       ],
     }))

@@ -1,5 +1,5 @@
 // Labels and messages for bridges and sinks.
-import { name } from '../format.js'
+import { count, name } from '../format.js'
 
 /** @import { Answer } from '../api.js' */
 /** @typedef {Answer<'/forwards'>['items'][number]} Forward */
@@ -23,6 +23,9 @@ const tasks = {
   http: 'deliver to its webhook',
 }
 
+/** @param {number} n */
+export const deadLetters = (n) => `${count(n)} dead ${n === 1 ? 'letter' : 'letters'}`
+
 /**
  * What is wrong with a forward that has a problem: "graphs cannot write to InfluxDB". That is true whether the server is
  * unreachable or refuses.
@@ -30,7 +33,8 @@ const tasks = {
  * @param {Forward} it
  */
 export function forwardTrouble(it) {
-  if (it.state === 'up') return `${name(it.name)} has a problem`
-  const task = it.state === 'waiting' && it.destination && tasks[it.kind ?? '']
+  if (it.health === 'dead_letters') return `${name(it.name)} has ${deadLetters(it.rejected)}`
+  if (it.health !== 'blocked') return `${name(it.name)} has a problem`
+  const task = it.destination && tasks[it.kind ?? '']
   return `${name(it.name)} cannot ${task || 'forward messages'}`
 }

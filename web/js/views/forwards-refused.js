@@ -5,6 +5,7 @@ import { count, name, oneLine } from '../format.js'
 import { change } from '../parts/access.js'
 import { button } from '../parts/controls.js'
 import { dialog } from '../parts/dialog.js'
+import { deadLetters } from '../parts/forward.js'
 import { time } from '../parts/time.js'
 
 /** @import { Answer } from '../api.js' */
@@ -14,9 +15,6 @@ import { time } from '../parts/time.js'
 
 /** The API cuts a payload at this many bytes. */
 const listedBytes = 1000
-
-/** @param {number} n */
-export const deadLetters = (n) => `${count(n)} dead ${n === 1 ? 'letter' : 'letters'}`
 
 /**
  * Shows the beginning of a payload, and its size if that is not all of it.
@@ -79,7 +77,7 @@ const askToSkip = (forward, stuck, page) =>
 /** Counts the dead letters afresh, and offers to discard those and no later ones. @param {string} forward @param {Page} page */
 export async function askToDiscard(forward, page) {
   /** @type {Answer<'/forwards/{forward}/rejected'> | undefined} */
-  const now = await page.act('GET', address('/forwards/{forward}/rejected', { forward }))
+  const now = await page.act('GET', address('/forwards/{forward}/rejected', { forward, count: 1 }))
   if (!now) return
   if (!now.items.length) return page.say('The dead-letter queue is empty.')
   const path = address('/forwards/{forward}/discard', { forward, count: now.total, oldest: now.items[0].id })
@@ -95,4 +93,13 @@ export async function askToDiscard(forward, page) {
       return answer !== undefined
     },
   })
+}
+
+/** @param {string} forward @param {Page} page */
+export async function retryAll(forward, page) {
+  /** @type {{ retried: number } | undefined} */
+  const answer = await page.act('POST', address('/forwards/{forward}/retry', { forward }))
+  if (!answer) return
+  page.say(`Queued ${deadLetters(answer.retried)} again. Any that are still refused will return here.`)
+  page.choose({ offset: '' })
 }

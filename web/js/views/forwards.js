@@ -5,14 +5,15 @@ import { change } from '../parts/access.js'
 import { withCode } from '../parts/code.js'
 import { button } from '../parts/controls.js'
 import { dialog } from '../parts/dialog.js'
-import { forwardKinds, forwardTrouble } from '../parts/forward.js'
+import { deadLetters, forwardKinds, forwardTrouble } from '../parts/forward.js'
 import { section, tabHead } from '../parts/head.js'
+import { pager } from '../parts/pager.js'
 import { state } from '../parts/state.js'
 import { removeButton } from '../parts/stored.js'
 import { table, tableRow } from '../parts/table.js'
 import { time } from '../parts/time.js'
 import { view } from '../view.js'
-import { askToDiscard, deadLetters, payloadOf, stuckMessage } from './forwards-refused.js'
+import { askToDiscard, payloadOf, retryAll, stuckMessage } from './forwards-refused.js'
 
 /** @import { Answer } from '../api.js' */
 /** @import { State } from '../parts/state.js' */
@@ -20,7 +21,7 @@ import { askToDiscard, deadLetters, payloadOf, stuckMessage } from './forwards-r
 /** @typedef {Answer<'/forwards'>['items'][number]} Forward */
 /** @typedef {Answer<'/forwards/{forward}/rejected'>} Rejected */
 
-const mostShown = 100
+const perPage = 100
 /** Reasons for dropping a message that are intentional, and do not count as loss. */
 const onPurpose = ['no_value', 'loop', 'secret', 'needless_copy', 'already_written', 'duplicate']
 /** A forward counts as behind once a message has waited longer than this, in milliseconds. */
@@ -31,10 +32,11 @@ export default view({
   style: ['access', 'forwards'],
   needs(at) {
     const forward = at.get('rejected')
+    const part = { forward, offset: at.get('offset'), count: perPage }
     return {
       all: get('/forwards'),
       stored: ifAvailable(get('/stored-forwards')),
-      ...(forward ? { rejected: maybe(get('/forwards/{forward}/rejected', { forward })) } : {}),
+      ...(forward ? { rejected: maybe(get('/forwards/{forward}/rejected', part)) } : {}),
     }
   },
   draw({ all, stored, rejected }, page) {
@@ -76,7 +78,7 @@ const hasTrouble = (it, now) =>
 
 /** @param {Forward[]} all @param {Date} now */
 function title(all, now) {
-  const troubled = all.filter((it) => it.problem)
+  const troubled = all.filter((it) => it.health === 'blocked' || it.health === 'degraded')
   const more = troubled.length - 1
   if (more > 0)
     return `${forwardTrouble(troubled[0])}, and ${count(more)} more ${more === 1 ? 'has a problem' : 'have problems'}`
@@ -84,7 +86,7 @@ function title(all, now) {
   const other = all.find((it) => !isCurrent(it, now))
   if (other) return `${name(other.name)} is ${stateOf(other, now)[1].toLowerCase()}`
   const rejecting = all.find((it) => it.rejected > 0)
-  if (rejecting) return `${name(rejecting.name)} has ${deadLetters(rejecting.rejected)}`
+  if (rejecting) return forwardTrouble(rejecting)
   return all.some(isBridgeOrSink) ? 'Up to date' : 'No bridges or sinks'
 }
 
@@ -115,7 +117,7 @@ function drop(why, n) {
     : h('p', state('warning', `${count(n)} dropped: ${why.replaceAll('_', ' ')}`))
 }
 
-/** @param {Page} page @param {string} forward @param {'pause' | 'resume' | 'retry'} verb @param {string} label */
+/** @param {Page} page @param {string} forward @param {'pause' | 'resume'} verb @param {string} label */
 const command = (page, forward, verb, label) =>
   page.may('operate') &&
   button(label, () => page.act('POST', address(`/forwards/{forward}/${verb}`, { forward })), { key: verb })
@@ -274,32 +276,40 @@ function overruled(stored, running, page) {
 }
 
 /** @param {string} forward @param {Rejected} rejected @param {Page} page */
-const rejections = (forward, { items, total }, page) =>
+const rejections = (forward, { items, total, offset = 0 }, page) =>
   section(
     `Rejected by the destination of ${name(forward)}`,
-    items.length
+    total
       ? [
           h(
             'div.commands.for-all',
-            command(page, forward, 'retry', 'Retry all'),
+            page.may('operate') && button('Retry all', () => retryAll(forward, page), { key: 'retry' }),
             page.may('admin') &&
               button('Discard all…', () => askToDiscard(forward, page), { key: 'discard', class: 'danger' }),
           ),
-          Math.min(items.length, mostShown) < total &&
-            h('p.soft', `Showing ${count(Math.min(items.length, mostShown))} of ${count(total)}.`),
-          table(
-            'stacked',
-            ['Topic', 'Rejected', 'Reason', 'Payload'],
-            items.slice(-mostShown).reverse(),
-            (it) =>
-              tableRow(
-                {},
-                h('p.name.goes-to', name(it.topic)),
-                h('td', time(it.at, page.now)),
-                h('td.name', name(it.reason, 400)),
-                h('td', payloadOf(it, 200)),
-              ),
+          pages(offset, items.length, total, page),
+          table('stacked', ['Topic', 'Rejected', 'Reason', 'Payload'], items, (it) =>
+            tableRow(
+              {},
+              h('p.name.goes-to', name(it.topic)),
+              h('td', time(it.at, page.now)),
+              h('td.name', name(it.reason, 400)),
+              h('td', payloadOf(it, 200)),
+            ),
           ),
         ]
       : h('p.soft', 'The dead-letter queue is empty.'),
   )
+
+/** @param {number} offset @param {number} shown @param {number} total @param {Page} page */
+function pages(offset, shown, total, page) {
+  const end = offset + shown
+  const turns = {
+    Oldest: offset > 0 && { offset: '' },
+    Older: offset > 0 && { offset: Math.max(0, Math.min(offset, total) - perPage) },
+    Newer: end < total && { offset: end },
+    Newest: end < total && { offset: Math.max(end, total - perPage) },
+  }
+  const position = shown ? `${count(offset + 1)} to ${count(end)}` : 'None'
+  return pager('dead letters', `${position} of ${count(total)}`, turns, page)
+}
