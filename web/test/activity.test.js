@@ -1,7 +1,7 @@
 // The activity on the page of a device: its denials, refusals and bytes, also at an earlier time.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { click, looksRight, openView, showsAll, textOf, visit } from './browser.js'
+import { click, enterTime, looksRight, openView, showsAll, textOf, visit } from './browser.js'
 import { connect } from './mqtt.js'
 import { Program, until } from './program.js'
 
@@ -9,14 +9,10 @@ import { Program, until } from './program.js'
 
 /** Enters a time that lies some minutes back. @param {Page} page @param {number} minutes */
 const goBack = (page, minutes) =>
-  page.$eval(
-    '.activity input[name=at]',
-    (input, minutes) => {
-      const local = new Date(Date.now() - (minutes + new Date().getTimezoneOffset()) * 60_000)
-      Object.assign(input, { value: local.toISOString().slice(0, 16) })
-      input.dispatchEvent(new Event('change', { bubbles: true }))
-    },
-    minutes,
+  enterTime(
+    page,
+    'at',
+    new Date(Date.now() - (minutes + new Date().getTimezoneOffset()) * 60_000).toISOString().slice(0, 16),
   )
 
 test('the activity of a device has its problems, and goes back to a time', async (t) => {

@@ -96,6 +96,19 @@ export const click = (page, selector, label) =>
     ),
   )
 
+/** Fills the fields of a time. @param {Page} page @param {string} key @param {string} local a date, or a date, T and a time */
+export async function enterTime(page, key, local) {
+  await page.waitForSelector(`.moment [name=${key}]`)
+  await page.$eval(
+    `.moment:has([name=${key}])`,
+    (group, values) => {
+      for (const [i, input] of group.querySelectorAll('input').entries()) input.value = values[i] ?? ''
+      group.dispatchEvent(new Event('change'))
+    },
+    local.split('T'),
+  )
+}
+
 /** Chooses an entry of the menu More. @param {Page} page @param {string} label */
 export async function more(page, label) {
   await click(page, '.menu:not([open]) summary')
@@ -200,7 +213,7 @@ export async function visit(t, program) {
   const faults = []
   page.on('pageerror', (error) => faults.push(String(error)))
   t.after(() => assert.deepEqual(faults, []))
-  await page.setViewport({ width: 1280, height: 900 })
+  await page.setViewport({ width: 1366, height: 900 })
   await logIn(page, program)
   return page
 }

@@ -3,7 +3,17 @@ import assert from 'node:assert/strict'
 import { mkdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { asker, click, looksRight, notified, openView, showsAll, visit } from './browser.js'
+import {
+  asker,
+  click,
+  enterTime,
+  looksRight,
+  notified,
+  openView,
+  showsAll,
+  textOf,
+  visit,
+} from './browser.js'
 import { connect } from './mqtt.js'
 import { Program, until } from './program.js'
 
@@ -52,12 +62,7 @@ test('the earlier messages of a topic', async (t) => {
     await click(page, '.recorded label', 'custom')
     for (const [key, { at }] of Object.entries({ from: items[15], to: items[29] })) {
       const inTokyo = new Date(Date.parse(at) + 9 * 3_600_000).toISOString().slice(0, 19)
-      await page.locator(`.range [name=${key}]`).wait()
-      await page.$eval(
-        `.range [name=${key}]`,
-        (input, value) => Object.assign(input, { value }).dispatchEvent(new Event('change')),
-        inTokyo,
-      )
+      await enterTime(page, key, inTokyo)
     }
     await lists(30, 16)
     await showsAll(page, '15 messages from', 'lowest 16, highest 30', 'n: 45')
@@ -86,7 +91,33 @@ test('the earlier messages of a topic', async (t) => {
     await openView(page, 'topics', 'topic=home/attic&period=custom&from=2020-01-01T00:00:00Z')
     await showsAll(page, '45 messages from 1 Jan 2020')
     const values = await page.$$eval('.range input', (all) => all.map((it) => it.value))
-    assert.deepEqual(values, ['2020-01-01T09:00', ''])
+    assert.deepEqual(values, ['2020-01-01', '09:00:00', '', ''])
+  })
+
+  await t.test('take a date alone as the whole day, and refuse an end before the start', async () => {
+    await enterTime(page, 'to', '2020-01-01')
+    await showsAll(page, '0 messages from 1 Jan 2020, 09:00:00 until 1 Jan 2020, 23:59:59')
+    await enterTime(page, 'to', '2019-12-31')
+    await page.waitForSelector('.range .field-error')
+    await showsAll(page, 'The end is before the start.')
+    assert.doesNotMatch(await textOf(page), /T\d\d:\d\d/)
+    await looksRight(page, 'period-reversed')
+  })
+
+  await t.test('show their page, and a value that has not changed', async () => {
+    await openView(page, 'topics', 'topic=home/attic&list=1')
+    await showsAll(page, 'Page 1 of 3')
+    await click(page, 'button', 'Older')
+    await showsAll(page, 'Page 2 of 3')
+    for (const payload of ['shut', 'shut', 'shut'])
+      await program.ctl('message', 'publish', 'home/door', payload, '--qos', '1')
+    await openView(page, 'topics', 'topic=home/door&list=1')
+    await showsAll(page, '3 messages')
+    await page.waitForFunction(
+      () =>
+        [...document.querySelectorAll('.recorded li code')].filter((it) => it.textContent === 'shut')
+          .length === 3,
+    )
   })
 
   await t.test('are decoded if they are Sparkplug B', async () => {

@@ -38,6 +38,7 @@ const (
 type Event struct {
 	Kind    Kind
 	QoS     uint8
+	Retain  bool
 	Weight  int // how many messages the event stands for; 0: it only counts for Follow and Messages
 	Client  string
 	Topic   string

@@ -32,6 +32,7 @@ type node struct {
 type Value struct {
 	Client  string
 	QoS     uint8
+	Retain  bool
 	Payload []byte // may be cut
 	Size    int    // of the whole payload
 	At      time.Time
@@ -74,7 +75,7 @@ func (c *Collector) addTopic(now time.Time, e *Event, n counts) {
 		at = next
 		end++ // behind the separator
 	}
-	value := &Value{Client: e.Client, QoS: e.QoS, Payload: cut(e.Payload), Size: e.Size, At: now}
+	value := &Value{Client: e.Client, QoS: e.QoS, Retain: e.Retain, Payload: cut(e.Payload), Size: e.Size, At: now}
 	c.bytes += len(value.Payload)
 	if at.last != nil {
 		c.bytes -= len(at.last.Payload)
@@ -205,12 +206,13 @@ func (c *Collector) topic(now time.Time, n *node) Topic {
 	return Topic{Name: n.name, Messages: n.total, Rates: c.perSecond(now, n.recent(now)), Last: n.last}
 }
 
-// Each calls f with the name of each topic at or below the given level. It skips topics that have had no message.
-func (c *Collector) Each(level string, f func(name string)) {
+// Each calls f with the name and the last message of each topic at or below the given level. It skips topics
+// that have had no message.
+func (c *Collector) Each(level string, f func(name string, last *Value)) {
 	var visit func(n *node)
 	visit = func(n *node) { // at most maxDepth levels
 		if n.last != nil {
-			f(n.name)
+			f(n.name, n.last)
 		}
 		for _, kid := range n.kids {
 			visit(kid)

@@ -14,11 +14,14 @@ type API struct {
 	Forwards *forward.Set
 	// Records lets "why" look back beyond a restart. A later part sets it. It may be nil.
 	Records Records
+	// Recorded lets the list of topics include those of the history. It may be nil.
+	Recorded TopicSource
 	// LostSpans counts the spans that have not reached the collector, or that it has rejected.
 	LostSpans atomic.Uint64
 
-	traffic observing
-	taps    atomic.Int32 // viewers of tap and trace
+	traffic  observing
+	recorded recordedCache
+	taps     atomic.Int32 // viewers of tap and trace
 }
 
 // Extend adds the diagnosis operations to an HTTP server.

@@ -175,6 +175,7 @@ func (x *observation) observe(o broker.Observation) {
 	}
 	payload := o.Message.Payload()
 	e.QoS = uint8(o.Message.QoS())
+	e.Retain = o.Message.Retain()
 	e.Client = o.ClientID
 	e.Topic = string(o.Message.Topic())
 	e.Size = len(payload)

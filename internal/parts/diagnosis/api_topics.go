@@ -18,7 +18,9 @@ import (
 // TopicInfo describes a level of the topic tree. It may be a topic itself, a prefix of other topics, or both.
 type TopicInfo struct {
 	Topic    string    `json:"topic" doc:"The topic name up to this level."`
-	Topics   int       `json:"topics" doc:"Number of topics with this prefix, including the topic itself, that have a retained or recent message."`
+	Topics   int       `json:"topics" doc:"Number of topics with this prefix, including the topic itself, that have a retained, recent or recorded message."`
+	Branch   bool      `json:"branch,omitempty" show:"json" doc:"Some of these topics are on deeper levels."`
+	Past     bool      `json:"past,omitempty" show:"json" doc:"None of these topics is in use: only the history has them, or their retained messages were deleted."`
 	Rate     float64   `json:"rate" doc:"Messages per second to these topics, averaged since collected_since, over at most the last minute."`
 	Retained bool      `json:"retained" doc:"The topic itself has a retained message."`
 	Since    time.Time `json:"since,omitzero" doc:"When the last message on the topic itself was published. Absent: none is known."`
@@ -54,18 +56,23 @@ func sampleNote(s Sample) string {
 type TopicList struct {
 	api.Page[TopicInfo]
 	Sample
-	Others float64 `json:"others_rate" doc:"Messages per second to other topics on this level that exceeded the tracking capacity."`
+	Others     float64 `json:"others_rate" doc:"Messages per second to other topics on this level that exceeded the tracking capacity."`
+	Total      int     `json:"total,omitempty" doc:"With total: the number of topics on all levels, without $SYS."`
+	History    bool    `json:"history,omitempty" doc:"With recorded: the broker has a history."`
+	Incomplete bool    `json:"incomplete,omitempty" doc:"The history has more topics than fit into memory. A search finds the others."`
 }
 
 // Note returns a remark about the list, or "".
 func (l TopicList) Note() string { return sampleNote(l.Sample) }
 
 type topicsIn struct {
-	Below   string `query:"below" use:"arg" doc:"List the levels below this one, such as home/kitchen. Empty: the top level."`
-	Filter  string `query:"filter" doc:"List the topics that match this topic filter instead."`
-	Search  string `query:"search" doc:"List the topics whose names contain all of these words instead, ignoring case."`
-	Sort    string `query:"sort" def:"name" enum:"name,rate" doc:"Sort order. With rate, the busiest come first."`
-	Payload int    `query:"payload" def:"128" doc:"Number of bytes to show of each payload, up to 1024."`
+	Below    string        `query:"below" use:"arg" doc:"List the levels below this one, such as home/kitchen. Empty: the top level."`
+	Filter   string        `query:"filter" doc:"List the topics that match this topic filter instead."`
+	Search   string        `query:"search" doc:"List the topics whose names contain all of these words instead, ignoring case."`
+	Sort     string        `query:"sort" def:"name" enum:"name,rate" doc:"Sort order. With rate, the busiest come first."`
+	Payload  int           `query:"payload" def:"128" doc:"Number of bytes to show of each payload, up to 1024."`
+	Recorded time.Duration `query:"recorded" doc:"Also list the topics that the history has for this period, such as 24h."`
+	Total    bool          `query:"total" doc:"Also count all topics."`
 	api.Paging
 }
 
@@ -80,6 +87,9 @@ func (a *API) topics(ctx context.Context, s *api.Server, in *topicsIn) (list Top
 	if in.Below != "" && in.Filter+in.Search != "" {
 		return list, api.BadRequest("below cannot be combined with filter or search", "use only one")
 	}
+	if in.Total && in.Below+in.Filter+in.Search != "" {
+		return list, api.BadRequest("total cannot be combined with below, filter or search", "use only one")
+	}
 	if in.Filter != "" {
 		if err := api.CheckFilter(in.Filter); err != nil {
 			return list, err
@@ -88,6 +98,11 @@ func (a *API) topics(ctx context.Context, s *api.Server, in *topicsIn) (list Top
 		in.Below += "/"
 	}
 	t := topicLister{b: s.Broker(), in: in, from: from, words: strings.Fields(strings.ToLower(in.Search))}
+	if t.recorded, err = a.recordedNames(ctx, &t); err != nil {
+		return list, err
+	}
+	list.History = t.recorded.hasHistory
+	list.Incomplete = t.recorded.isIncomplete
 	list.Sample = a.traffic.collected(func(now time.Time, c *traffic.Collector) {
 		if in.Filter != "" || in.Search != "" {
 			list.Page = t.merge(c, c.All(now, t.selects), t.matching)
@@ -96,16 +111,21 @@ func (a *API) topics(ctx context.Context, s *api.Server, in *topicsIn) (list Top
 		busy, others := c.Topics(now, in.Below)
 		list.Page = t.merge(c, busy, t.below)
 		list.Others = api.Rounded(others.Messages)
+		if in.Total {
+			list.Total = t.total(now, c)
+		}
 	})
 	return list, ctx.Err()
 }
 
-// topicLister merges two sources into one list: topics with recent traffic, and topics with retained messages.
+// topicLister merges three sources into one list: recent traffic, retained messages and the history.
 type topicLister struct {
 	b     *broker.Broker
 	in    *topicsIn
 	words []string       // of the search, in lower case
 	from  api.ListCursor // the last topic of the page before; its ID is empty if there is none
+
+	recorded recordedNames
 }
 
 // topicRow is a topic together with its sort key.
@@ -115,7 +135,7 @@ type topicRow struct {
 	kept           broker.RetainedLevel
 }
 
-// merge returns one page of topics from two sources. The parameter busy holds the topics with recent traffic. The
+// merge returns one page of topics. The parameter busy holds the topics with recent traffic. The
 // function quiet yields the topics with retained messages in sorted order, starting after a given position.
 func (t *topicLister) merge(
 	c *traffic.Collector, busy []traffic.Topic, quiet func(after string, yield func(broker.RetainedLevel) bool),
@@ -144,10 +164,12 @@ func (t *topicLister) merge(
 	quiet(after, func(l broker.RetainedLevel) bool {
 		if !known[l.Topic] && !t.hides(l.Topic) {
 			rows = append(rows, topicRow{ListCursor: api.ListCursor{ID: l.Place()}, kept: l})
+			known[l.Topic] = true
 			n++
 		}
 		return n <= t.in.Limit // one more shows whether there is a next page
 	})
+	rows = append(rows, t.onlyRecorded(after, known)...)
 	slices.SortFunc(rows, func(a, b topicRow) int { return a.Compare(b.ListCursor) })
 	if len(rows) > t.in.Limit {
 		rows = rows[:t.in.Limit]
@@ -157,6 +179,56 @@ func (t *topicLister) merge(
 		page.Items = append(page.Items, t.describe(c, &rows[i]))
 	}
 	return page
+}
+
+// onlyRecorded returns the first rows after a position that neither traffic nor a retained message supplies.
+func (t *topicLister) onlyRecorded(after string, known map[string]bool) []topicRow {
+	isFlat := t.in.Filter+t.in.Search != ""
+	var places []string
+	for _, name := range t.recordedRows() {
+		if place := name + "/"; place > after && !known[name] && !t.hides(name) { // the place of a level without a retained message
+			places = append(places, place)
+		}
+	}
+	slices.Sort(places)
+	var rows []topicRow
+	for _, place := range slices.Compact(places) {
+		kept := t.b.RetainedLevel(strings.TrimSuffix(place, "/"))
+		if kept.Message == nil && (isFlat || kept.Topics == 0) {
+			rows = append(rows, topicRow{ListCursor: api.ListCursor{ID: place}, kept: kept})
+		}
+		if len(rows) > t.in.Limit {
+			break
+		}
+	}
+	return rows
+}
+
+// total counts the topics of all three sources.
+func (t *topicLister) total(now time.Time, c *traffic.Collector) int {
+	counts := func(name string) bool { return !t.hides(name) && !strings.HasPrefix(name+"/", "$SYS/") }
+	n := len(t.recorded.sorted)
+	t.below("", func(l broker.RetainedLevel) bool {
+		if counts(l.Topic) {
+			n += l.Topics
+		}
+		return true
+	})
+	for _, x := range c.All(now, counts) {
+		n += t.correction(x.Name, t.b.RetainedLevel(x.Name).Message != nil)
+	}
+	return n
+}
+
+// correction returns what a topic with recent traffic adds to the sum of the retained and the recorded topics.
+func (t *topicLister) correction(name string, isRetained bool) int {
+	switch isRecorded := t.recorded.has(name); {
+	case isRetained && isRecorded:
+		return -1
+	case isRetained || isRecorded:
+		return 0
+	}
+	return 1
 }
 
 // hides reports whether to omit a topic. Myelin's internal topics are omitted unless the request asks for them.
@@ -203,15 +275,21 @@ func (t *topicLister) matching(after string, yield func(broker.RetainedLevel) bo
 }
 
 func (t *topicLister) describe(c *traffic.Collector, r *topicRow) TopicInfo {
-	x := TopicInfo{Topic: r.kept.Topic, Topics: r.kept.Topics, Retained: r.kept.Message != nil}
+	x := TopicInfo{Topic: r.kept.Topic, Retained: r.kept.Message != nil, Past: r.kept.Topics == 0}
+	x.Topics = r.kept.Topics + t.recorded.count(x.Topic)
 	if r.seen != nil {
 		x.Rate = api.Rounded(r.seen.Rates.Messages)
-		c.Each(x.Topic, func(name string) {
-			if t.b.RetainedLevel(name).Message == nil {
-				x.Topics++
-			}
+		c.Each(x.Topic, func(name string, last *traffic.Value) {
+			x.Topics += t.correction(name, t.b.RetainedLevel(name).Message != nil)
+			x.Past = x.Past && last.Retain
 		})
+		x.Past = x.Past && x.Topics > 0 // otherwise the collector had no room for them
 	}
+	own := 0
+	if x.Retained || t.recorded.has(x.Topic) || (r.seen != nil && r.seen.Last != nil) {
+		own = 1
+	}
+	x.Branch = x.Topics > own
 	var payload []byte
 	switch {
 	case r.seen != nil && r.seen.Last != nil:

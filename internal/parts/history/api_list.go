@@ -10,6 +10,7 @@ import (
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
 	"github.com/myelin-mqtt/myelin/internal/payload/sparkplug"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
+	"github.com/myelin-mqtt/myelin/topic"
 )
 
 type messagesIn struct {
@@ -32,6 +33,7 @@ type recordedCursor struct {
 type RecordedList struct {
 	api.Page[Recorded]
 	Total      *int          `json:"total,omitempty" doc:"The number of messages in the period, if requested."`
+	Excluded   bool          `json:"excluded,omitempty" doc:"The filter is a topic that the history does not record."`
 	Incomplete string        `json:"incomplete,omitempty" doc:"Why messages from the period may be missing, here and in an export."`
 	Gaps       []RecordedGap `json:"gaps,omitempty" doc:"Gaps that overlap the period."`
 }
@@ -39,6 +41,8 @@ type RecordedList struct {
 // Note returns a remark about the list, or "".
 func (l RecordedList) Note() string {
 	switch {
+	case l.Excluded:
+		return "the history does not record this topic; see history.topics and history.except"
 	case l.Incomplete != "":
 		return l.Incomplete
 	case l.Total != nil:
@@ -74,6 +78,7 @@ func (a *API) listMessages(ctx context.Context, s *api.Server, in *messagesIn) (
 		page.Total = new(int)
 		*page.Total, err = h.Count(ctx, q)
 	}
+	page.Excluded = a.Keeps != nil && !topic.HasWildcard(in.Filter) && !a.Keeps(in.Filter)
 	page.Gaps, page.Incomplete = a.gaps(h, q)
 	return page, err
 }

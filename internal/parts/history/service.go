@@ -19,6 +19,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/forward"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
 	"github.com/myelin-mqtt/myelin/internal/parts/cluster"
+	"github.com/myelin-mqtt/myelin/internal/parts/diagnosis"
 	"github.com/myelin-mqtt/myelin/internal/parts/forwards"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
@@ -51,10 +52,20 @@ func (s *service) extend(o *api.Options) {
 	s.Forwards = part.Find[forwards.Service](s.Host).Set
 	s.Keeps = s.keeps
 	part.Find[forwards.Service](s.Host).AddSource(s.lastMessages)
+	part.Find[diagnosis.API](s.Host).Recorded = s.topics
 	s.Extend(o)
 	if s.others.node != nil {
 		o.Routes = append(o.Routes, s.routeForNodes)
 	}
+}
+
+// topics implements diagnosis.TopicSource.
+func (s *service) topics(ctx context.Context, filter string, period time.Duration, yield func(name string)) (bool, error) {
+	h := s.active()
+	if h == nil {
+		return false, nil
+	}
+	return true, h.Topics(ctx, recorder.Query{Filter: filter, From: time.Now().Add(-period).UnixMilli(), To: math.MaxInt64}, yield)
 }
 
 // lastMessages offers recent messages from the history as samples for a preview. Store.Read cannot read backwards, so

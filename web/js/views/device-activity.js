@@ -56,7 +56,7 @@ export function activity(it, lastSent, page) {
     'activity',
     'Activity',
     options('Activity', kind, kinds, (one) => page.choose({ activity: one.toLowerCase() })),
-    h('div.back', { key: `back ${it.id}` }, timeField('Go back to', 'at', page)),
+    h('div.back', { key: `back ${it.id}` }, timeField('Go back to', 'at', page, { isEnd: true })),
     items &&
       h(
         'ol',

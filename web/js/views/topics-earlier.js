@@ -5,8 +5,9 @@ import { count, name, plural } from '../format.js'
 import { button, field } from '../parts/controls.js'
 import { dialog } from '../parts/dialog.js'
 import { download } from '../parts/download.js'
+import { pager } from '../parts/pager.js'
 import { messageList } from './topics-history.js'
-import { periodInWords, selectionOf } from './topics-period.js'
+import { isReversed, periodInWords, selectionOf } from './topics-period.js'
 
 /** @import { Answer } from '../api.js' */
 /** @import { Page } from '../view.js' */
@@ -26,6 +27,7 @@ const nameOf = (what, selection) => address(what, selection)
 
 /** @param {string} topic @param {URLSearchParams} at */
 export function earlierQueries(topic, at) {
+  if (isReversed(at)) return {}
   const selection = selectionOf(topic, at)
   const newest = { ...selection, newest_first: true }
   const list = { limit: perPage, payload: shownBytes, decode: true, cursor: at.get('cursor') }
@@ -48,13 +50,15 @@ export const totalOf = (topic, answers, at) => answers[nameOf('total', selection
 /** @param {string} topic @param {Record<string, any>} answers @param {Page} page */
 export function earlier(topic, answers, page) {
   const selection = selectionOf(topic, page.at)
-  const total = totalOf(topic, answers, page.at)?.total
+  const { total, excluded } = totalOf(topic, answers, page.at) ?? {}
+  if (excluded && !total) return h('p.soft', 'The history does not record this topic.')
   const listed = isListed(page.at)
   const toggle = () => page.choose({ list: listed ? '' : 1, cursor: '' })
   /** @param {string} format */
   const save = (format) =>
     download(page, address('/messages/export', { ...selection, format }), `messages.${format}`)
   return [
+    excluded && h('p.soft', 'The history no longer records this topic.'),
     h(
       'div.tools',
       { key: 'actions' },
@@ -70,32 +74,29 @@ export function earlier(topic, answers, page) {
         page.may('operate') && button('Replay…', () => replay(selection, page), small),
       ],
     ),
-    listed && pageOfList(selection, answers[nameOf('list', selection)], page),
+    listed && pageOfList(selection, answers[nameOf('list', selection)], total ?? 0, page),
   ]
 }
 
-/** @param {Selection} selection @param {List | undefined} list @param {Page} page */
-function pageOfList(selection, list, page) {
+/** @param {Selection} selection @param {List | undefined} list @param {number} total @param {Page} page */
+function pageOfList(selection, list, total, page) {
   if (!list) return false
   const cursor = page.at.get('cursor') ?? ''
   /** For each cursor, the one of the page before it. @type {Record<string, string>} */
   const newer = (page.memory.newerPage ??= {})
-  /** @param {string} label @param {string | undefined} to the cursor, if there is such a page */
-  const turn = (label, to) =>
-    button(label, () => page.choose({ cursor: to }), { ...small, disabled: to === undefined })
   const older = list.next
   if (older && older !== cursor) newer[older] ??= cursor
+  const number = cursor ? Number(page.at.get('page')) || 2 : 1
+  const pages = Math.max(number + (older ? 1 : 0), Math.ceil(total / perPage))
+  const turns = {
+    Newest: cursor !== '' && { cursor: '', page: '' },
+    Newer: cursor !== '' && { cursor: newer[cursor] ?? '', page: number - 1 },
+    Older: older !== undefined && { cursor: older, page: number + 1 },
+  }
   return h(
     'div.history',
     { key: 'list' },
-    (cursor || older) &&
-      h(
-        'nav.tools',
-        { ariaLabel: 'Pages of messages' },
-        turn('Newest', cursor ? '' : undefined),
-        turn('Newer', cursor ? (newer[cursor] ?? '') : undefined),
-        turn('Older', older),
-      ),
+    pager('messages', `Page ${count(number)} of ${count(pages)}`, turns, page),
     messageList(selection.filter, list.items, address('earlier', { ...selection, cursor }), page),
   )
 }

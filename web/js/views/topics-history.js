@@ -80,9 +80,9 @@ export function messageList(topic, latest, list, page) {
 /** @param {Message | undefined} before @param {Message} it */
 function changes(before, it) {
   const text = it.sparkplug ?? it.payload
-  if (!before || isCut(before) || isCut(it)) return h('code.name', text ? oneLine(text, 80) : bytes(it.size))
-  const all = difference(before, it)
-  if (!all.length) return h('span.soft', 'unchanged')
+  const value = h('code.name', text ? oneLine(text, 80) : bytes(it.size))
+  const all = before && !isCut(before) && !isCut(it) ? difference(before, it) : []
+  if (!all.length) return value
   return [
     all.slice(0, mostChanges).map(change),
     all.length > mostChanges && h('span.soft', `and ${count(all.length - mostChanges)} more`),

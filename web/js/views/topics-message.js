@@ -32,7 +32,7 @@ export function message(topic, answers, page) {
   const retained = answers[`retained ${topic}`]?.items[0]
   /** @type {Answer<'/topics/messages'>['items']} */
   const messages = answers[`messages ${topic}`]?.items ?? []
-  const numbers = answers.recorded && loadNumbers(topic, answers, page)
+  const numbers = answers.top.history && loadNumbers(topic, answers, page)
   const past = numbers && lastRecorded(topic, numbers, page)
   // The list of topics has only the first kilobyte of a payload.
   const arrived = live && messages[0] ? { ...messages[0], since: messages[0].at } : live

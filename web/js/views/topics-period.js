@@ -25,6 +25,12 @@ export function selectionOf(topic, at) {
   }
 }
 
+/** Whether a custom period ends before it starts. @param {URLSearchParams} at */
+export function isReversed(at) {
+  const [from, to] = [dateOf(at.get('from')), dateOf(at.get('to'))]
+  return periodOf(at) === 'custom' && from !== undefined && to !== undefined && to < from
+}
+
 /** The period as the end of a sentence: "in the last day". @param {URLSearchParams} at */
 export function periodInWords(at) {
   const period = periodOf(at)
@@ -48,10 +54,16 @@ export function periodChoice(hasLive, isLive, page) {
     const from = period === 'custom' ? new Date(seconds * 1000).toISOString() : ''
     page.choose({ period, from, to: '', cursor: '' })
   }
+  const error = isReversed(page.at) && 'The end is before the start.'
   const choices = [...(hasLive ? ['live'] : []), ...Object.keys(periods), 'custom']
   return [
     h('div.tools', options('Period', isLive ? 'live' : current, choices, choose)),
     current === 'custom' &&
-      h('div.range', { key: 'range' }, timeField('From', 'from', page), timeField('Until', 'to', page)),
+      h(
+        'div.range',
+        { key: 'range' },
+        timeField('From', 'from', page),
+        timeField('Until', 'to', page, { isEnd: true, error }),
+      ),
   ]
 }

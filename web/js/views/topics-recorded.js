@@ -6,7 +6,7 @@ import { moment, name, plural, secondsSince, span } from '../format.js'
 import { choice } from '../parts/controls.js'
 import { ask, unanswered } from '../parts/question.js'
 import { earlier, totalOf } from './topics-earlier.js'
-import { periodChoice, selectionOf } from './topics-period.js'
+import { isReversed, periodChoice, selectionOf } from './topics-period.js'
 
 /** @import { Answer, Params, Problem } from '../api.js' */
 /** @import { Line, LinePoint } from '../charts/lines.js' */
@@ -57,7 +57,7 @@ export function recorded(topic, { field, liveChart, numbers }, answers, page) {
     isLive ? liveChart : answer && chart(topic, answer, field, page),
     answer && missing(answer, page),
     problem && unanswered(problem),
-    earlier(topic, answers, page),
+    !isReversed(page.at) && earlier(topic, answers, page),
   )
 }
 
@@ -71,6 +71,7 @@ export function recorded(topic, { field, liveChart, numbers }, answers, page) {
  * @returns {Loaded}
  */
 export function loadNumbers(topic, answers, page) {
+  if (isReversed(page.at)) return {}
   const selection = selectionOf(topic, page.at)
   const { total = 0, items, incomplete } = totalOf(topic, answers, page.at) ?? {}
   const rest = Math.min(longestRest, Math.floor(total / messagesPerSecond))

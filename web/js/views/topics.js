@@ -15,10 +15,10 @@ import { charts, message } from './topics-message.js'
 /** @import { Answer, Query } from '../api.js' */
 /** @import { Page } from '../view.js' */
 /** @typedef {Answer<'/topics'>} List */
-/** @typedef {Answer<'/messages/topics'>} Recorded */
-/** @typedef {List['items'][number] & { past?: boolean, deeper?: boolean }} Topic past: only the history has it; deeper: the history has topics below it */
+/** @typedef {List['items'][number]} Topic */
 
 const perLevel = 100
+const mostListed = 1000 // of a level at a time
 const mostOpen = 12 // levels, since each is watched
 const longest = 1500 // characters of a topic that can be asked for; a device may choose one of 64 KB
 
@@ -45,22 +45,18 @@ export default view({
       memory.open = [...new Set([...above(topic), ...opened(memory)])].slice(0, mostOpen)
     }
     const filter = at.get('filter') ?? ''
-    /** @param {string} level */
-    const limit = (level) => Math.min(1000, memory[`limit ${level}`] ?? perLevel)
+    /** @param {string} place a level, or the results of a search */
+    const part = (place) => ({ limit: perLevel, recorded: '24h', ...memory[`part ${place}`] })
     /** @type {Record<string, Query<any>> & { top: Query<List> }} */
-    const all = { top: get('/topics', { limit: limit('') }) }
+    const all = { top: get('/topics', { ...part(''), total: true }) }
     for (const { name } of devices())
       all[`keys ${name}`] = later(get('/retained', { filter: `myelin/keys/${name}`, payload: 65536 }))
     all.grants = later(get('/retained', { filter: 'myelin/keys/+', payload: 0, limit: 1 }))
-    const among = isFilter(filter) ? { filter } : { filter: '#', search: filter }
-    all.recorded = later(get('/messages/topics', { ...among, since: filter ? '30d' : '24h', limit: 1000 }))
-    if (filter)
-      all.found = later(
-        get('/topics', { [isFilter(filter) ? 'filter' : 'search']: filter, limit: limit('found') }),
-      )
+    const among = { [isFilter(filter) ? 'filter' : 'search']: filter, recorded: '30d' }
+    if (filter) all.found = later(get('/topics', { ...part(`found ${filter}`), ...among }))
     else
       for (const level of opened(memory))
-        if (short(level)) all[`in ${level}`] = later(get('/topics', { below: level, limit: limit(level) }))
+        if (short(level)) all[`in ${level}`] = later(get('/topics', { ...part(level), below: level }))
     if (topic && short(topic)) {
       // The names contain the topic, so that no message appears under the name of another topic.
       all[`chosen ${topic}`] = later(get('/topics', { filter: topic, payload: 1024 }))
@@ -83,10 +79,9 @@ export default view({
     /** @type {List} */
     const top = answers.top
     const filter = page.at.get('filter')
-    const tree = withRecorded(top, answers.recorded, '')
     const topic = page.at.get('topic') ?? ''
     return [
-      heading(filter ? top : tree, devices().length > 0 || answers.grants?.items.length > 0, page),
+      heading(top, devices().length > 0 || answers.grants?.items.length > 0, page),
       lastSent(answers, page),
       h(
         'div.explorer',
@@ -99,10 +94,10 @@ export default view({
             filter: 'filter',
             mono: true,
           }),
-          filter ? results(answers.found, answers.recorded, page) : level('', top, 0, answers, page),
-          answers.recorded?.items.length > 0 && aboutGrey(answers.recorded),
+          filter ? results(filter, answers.found, page) : level('', top, 0, answers, page),
+          aboutGrey(answers),
         ),
-        topic ? message(topic, answers, page) : advice(filter || tree.items.some(ofDevices)),
+        topic ? message(topic, answers, page) : advice(filter || top.total),
       ),
     ]
   },
@@ -115,14 +110,7 @@ const ofDevices = (it) => it.topic !== '$SYS'
 const heading = (top, encrypts, page) =>
   tabHead('', {
     lead: [
-      h(
-        'span',
-        plural(
-          top.items.filter(ofDevices).reduce((sum, it) => sum + it.topics, 0),
-          'topic',
-        ),
-        top.next && ' and more',
-      ),
+      h('span', top.incomplete && 'More than ', plural(top.total ?? 0, 'topic')),
       h(
         'span',
         `${rate(top.items.filter(ofDevices).reduce((sum, it) => sum + it.rate, top.others_rate))}, averaged over ${ratePeriod(top.collected_since, page.now)}`,
@@ -165,56 +153,32 @@ const advice = (hasTopics) =>
         h('pre', 'myelin ctl pub -t home/kitchen -m 21.5 --retain'),
       )
 
-/**
- * Merges topics that exist only in the history into a list. A truncated list gets no new rows, because a topic may be
- * missing from it only for lack of room.
- *
- * @param {List} list
- * @param {Recorded | undefined} recorded
- * @param {string} [place] the topic prefix of this tree level; undefined for a flat list
- * @returns {List & { items: Topic[] }}
- */
-function withRecorded(list, recorded, place) {
-  /** @param {string} topic */
-  const rowOf = (topic) => (place === undefined ? topic : place + topic.slice(place.length).split('/', 1)[0])
-  const names = (recorded?.items ?? []).map((it) => it.topic).filter((it) => it.startsWith(place ?? ''))
-  /** @type {Topic[]} */
-  const items = [...list.items]
-  for (const [topic, own] of Map.groupBy(names, rowOf)) {
-    const deeper = own.some((it) => it !== topic)
-    const known = items.findIndex((it) => it.topic === topic)
-    if (known >= 0)
-      items[known] = { ...items[known], topics: Math.max(items[known].topics, own.length), deeper }
-    else if (!list.next) {
-      const next = items.findIndex((it) => it.topic > topic)
-      const row = { topic, topics: own.length, rate: 0, retained: false, qos: 0, size: 0, past: true, deeper }
-      items.splice(next < 0 ? items.length : next, 0, row)
-    }
-  }
-  return { ...list, items }
+/** @param {Record<string, any>} answers */
+function aboutGrey(answers) {
+  /** @type {List[]} */
+  const lists = Object.values(answers).filter((it) => it?.collected_since)
+  return (
+    lists.some((list) => list.items.some((it) => it.past)) &&
+    h(
+      'p.soft.none.small',
+      'Grey: only in the history, or no longer retained.',
+      lists.some((list) => list.incomplete) && ' Search to find more topics.',
+    )
+  )
 }
 
-/** @param {Recorded} recorded */
-const aboutGrey = ({ next }) =>
-  h(
-    'p.soft.none.small',
-    'Grey: nothing new since you opened this page.',
-    next && ' Search to find more topics.',
-  )
-
-/** @param {List | undefined} live @param {Recorded | undefined} recorded @param {Page} page */
-function results(live, recorded, page) {
-  if (!live)
+/** @param {string} filter @param {List | undefined} found @param {Page} page */
+function results(filter, found, page) {
+  if (!found)
     return h(
       'p.soft.none',
       'No results yet. In a topic filter, + matches one level and a trailing # matches all remaining levels.',
     )
-  const found = withRecorded(live, recorded)
   if (!found.items.length) return h('p.soft.none', 'No topics match.')
   return h(
     'ul',
     found.items.map((it) => h('li', { key: it.topic }, row(it, it.topic, 0, false, page))),
-    more('found', found, 0, page),
+    more(`found ${filter}`, found, 0, page),
   )
 }
 
@@ -231,11 +195,10 @@ function level(place, list, depth, answers, page) {
     return h('p.soft.none', { '--depth': depth }, short(place) ? '…' : 'The name is too long to open.')
   return h(
     'ul',
-    withRecorded(list, answers.recorded, place).items.map((/** @type {Topic} */ it) => {
+    list.items.map((it) => {
       const below = `${it.topic}/`
       const open = opened(page.memory).includes(below)
-      const own = it.since !== undefined // a topic, and not only a level
-      const branch = Boolean(it.deeper) || (!it.past && it.topics > (own ? 1 : 0))
+      const branch = Boolean(it.branch)
       return h(
         'li',
         { key: it.topic },
@@ -250,15 +213,24 @@ function level(place, list, depth, answers, page) {
 }
 
 /** @param {string} place @param {List} list @param {number} depth @param {Page} page */
-const more = (place, list, depth, page) =>
-  list.next &&
-  h(
-    'li.none',
-    { '--depth': depth, key: 'more' },
-    list.items.length < 1000
-      ? linkButton('Show more', () => page.remember({ [`limit ${place}`]: list.items.length + 300 }))
-      : 'Use the filter to find more topics.',
+function more(place, list, depth, page) {
+  const key = `part ${place}`
+  const { limit = perLevel, cursor } = page.memory[key] ?? {}
+  /** @param {string} text @param {{ limit: number, cursor?: string }} part */
+  const show = (text, part) => linkButton(text, () => page.remember({ [key]: part }), { key: text })
+  return (
+    (list.next || cursor) &&
+    h(
+      'li.none.more',
+      { '--depth': depth, key: 'more' },
+      list.next &&
+        (limit < mostListed
+          ? show('Show more', { limit: limit + 300 })
+          : show(`Show the next ${count(limit)}`, { limit, cursor: list.next })),
+      cursor && show('Back to the first', { limit }),
+    )
   )
+}
 
 /**
  * A level with all that is below it, or a topic with its last message.
@@ -291,11 +263,17 @@ function row(it, label, depth, branch, page) {
       title: short(it.topic) ? undefined : 'The name is too long to open.',
     },
     h('span.label.name', label === '' ? h('i', 'empty') : name(label)),
-    age === undefined
-      ? h('span.last.soft', it.past && !branch ? 'in the history' : plural(it.topics, 'topic'))
+    age === undefined || it.past
+      ? h('span.last.soft', summary(it, branch))
       : h('code.last.name', { class: age > 3600 ? 'soft' : '' }, glimpse(it)),
-    h('span.rate.soft', it.rate > 0 ? rate(it.rate) : age === undefined ? '' : span(age)),
+    h('span.rate.soft', it.rate > 0 && !it.past ? rate(it.rate) : age === undefined ? '' : span(age)),
   )
+}
+
+/** What a row without a current message says. @param {Topic} it @param {boolean} branch */
+function summary(it, branch) {
+  if (branch || !it.past) return plural(it.topics, 'topic')
+  return it.since ? 'no longer retained' : 'in the history'
 }
 
 /** The beginning of a payload in one line. @param {Topic} it */
