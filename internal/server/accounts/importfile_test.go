@@ -61,6 +61,7 @@ func TestTextAroundATableIsNoUser(t *testing.T) {
 		"user,kind\nada,other\nbob,other\n2 devices,":                     "looks like a footer",
 		"user\nada\nbob\n2 devices":                                       "looks like a footer",
 		"user,kind\nada,other\nbob,other\n,\nChecked by the night shift,": "looks like a footer",
+		"user\nada\nbob\n-----":                                           "looks like a footer",
 		"user,password\nada,gr\ufffdn":                                    "damaged character",
 	} {
 		got, err := k.Import(t.Context(), Actor{}, []byte(text), ImportOptions{DryRun: true})
