@@ -33,6 +33,7 @@ type RuleState struct {
 	Condition                string // such as "Temperature is above -15 for 10 min"
 	Status                   string // one of the constants above
 	Problem                  string // why the last run failed
+	Checked                  int    // see probe.Probe.Checked
 	Devices                  int    // that match
 	Matches                  []probe.Match
 }
@@ -70,7 +71,7 @@ func (m *Monitor) ruleState(j *job, matches int) RuleState {
 	}
 	s := RuleState{
 		Probe: j.Name, Target: j.ready.Shown(), Subscribe: j.Subscribe, DeviceID: j.deviceID, Severity: j.ready.Severity,
-		Condition: j.Condition(), Status: RuleOK, Devices: f.Devices, Matches: f.Matches,
+		Condition: j.Condition(), Status: RuleOK, Devices: f.Devices, Matches: f.Matches, Checked: j.ready.Checked(),
 	}
 	if last != nil && last.Class != probe.OK {
 		s.Problem = last.Message

@@ -148,7 +148,7 @@ func TestShortLeakRaisesAnAlert(t *testing.T) {
 		h.publish("z/cellar", `{"water_leak":true}`)
 		time.Sleep(5 * time.Second)
 		h.publish("z/cellar", `{"water_leak":false}`)
-		text := h.expect(24*time.Second, "CRITICAL: cellar: water_leak ")
+		text := h.expect(24*time.Second, "CRITICAL: cellar: Leak ")
 		if !strings.HasSuffix(text, " UTC\nsee: https://home.example/#/device?name=zigbee%3Acellar") || strings.Count(text, "\n") != 2 {
 			h.Errorf("got the text\n%s\nwant the value, the time and a link", text)
 		}
@@ -159,12 +159,12 @@ func TestShortLeakRaisesAnAlert(t *testing.T) {
 func TestDeviceThatJoinsIsNotDelayed(t *testing.T) {
 	inHome(t, detectors, func(h *home) {
 		h.publish("z/cellar", `{"water_leak":true}`)
-		h.expect(30*time.Second, "CRITICAL: cellar: water_leak is true")
+		h.expect(30*time.Second, "CRITICAL: cellar: Leak detected")
 		for range 3 {
 			h.publish("z/attic", `{"smoke":true}`)
-			h.expect(30*time.Second, "CRITICAL, CHANGED: 2 devices: attic: smoke is true; cellar: water_leak is true")
+			h.expect(30*time.Second, "CRITICAL, CHANGED: 2 devices: attic: Smoke detected; cellar: Leak detected")
 			h.publish("z/attic", `{"smoke":false}`)
-			h.expect(2*time.Minute, "CRITICAL, CHANGED: cellar: water_leak is true")
+			h.expect(2*time.Minute, "CRITICAL, CHANGED: cellar: Leak detected")
 		}
 	})
 }

@@ -203,9 +203,13 @@ test('Now names the detectors whose death is not seen, and offers to watch new o
 
   gateway.publish('zigbee2mqtt/hall/availability', '{"state":"online"}', true)
   pair('attic', '<b>shed', 'hall')
-  await showsAll(page, 'zigbee has 3 detectors')
+  await showsAll(
+    page,
+    'zigbee has 3 detectors',
+    'An alarm raises an alert, but an outage could go unnoticed.',
+  )
   await looksRight(page, 'rule-unwatched')
-  await click(page, 'button', 'Alert me for all detectors')
+  await click(page, 'button', 'Alert me to outages too')
   await click(page, 'dialog button', 'Cancel')
   await click(page, '.unwatched button', 'Dismiss')
   await page.waitForSelector('.offer', { hidden: true })

@@ -80,38 +80,41 @@ test('a secret that is shown only once', async (t) => {
     await logsIn('lamp', await recover('the password of lamp'))
   })
 
-  await t.test('shares one reminder with the others, which ends with a login, a removal or a download', async () => {
-    const users = ['oven', 'fan', 'pump']
-    await openView(page, 'add')
-    for (const user of users) {
-      await click(page, '[name=kind][value=other]')
-      await page.locator('[name=user]').fill(user)
-      await click(page, '[name=plain]')
-      await click(page, 'button', 'Add')
-      await showsAll(page, 'Not connected yet')
-      await click(page, 'button', 'Add another')
-    }
-    await openView(page, 'now')
-    await openView(page, 'add', 'import=1')
-    await page.locator('[name=text]').fill('user\nboiler')
-    await click(page, 'button', 'Check')
-    await click(page, 'button', 'Import')
-    await click(page, 'a', 'Show devices')
-    await showsAll(page, 'You have not saved the password of oven and 3 more yet.')
-    assert.equal((await page.$$('.unsaved')).length, 1)
-    await click(page, '.unsaved summary')
-    await looksRight(page, 'unsaved-several')
-    await logsIn('oven', await textAt('.unsaved pre'))
-    await showsAll(page, 'the password of fan and 2 more')
-    await program.ctl('user', 'remove', 'fan')
-    await showsAll(page, 'the password of pump and 1 more')
-    const session = await page.createCDPSession()
-    await session.send('Browser.setDownloadBehavior', { behavior: 'allow', downloadPath: program.folder })
-    await click(page, '.unsaved button', 'Download')
-    await showsAll(page, 'You have not saved the password of pump yet.')
-    await click(page, 'button', 'I have saved it')
-    assert.ok(!(await asksBeforeClosing()))
-  })
+  await t.test(
+    'shares one reminder with the others, which ends with a login, a removal or a download',
+    async () => {
+      const users = ['oven', 'fan', 'pump']
+      await openView(page, 'add')
+      for (const user of users) {
+        await click(page, '[name=kind][value=other]')
+        await page.locator('[name=user]').fill(user)
+        await click(page, '[name=plain]')
+        await click(page, 'button', 'Add')
+        await showsAll(page, 'Not connected yet')
+        await click(page, 'button', 'Add another')
+      }
+      await openView(page, 'now')
+      await openView(page, 'add', 'import=1')
+      await page.locator('[name=text]').fill('user\nboiler')
+      await click(page, 'button', 'Check')
+      await click(page, 'button', 'Import')
+      await click(page, 'a', 'Show devices')
+      await showsAll(page, 'You have not saved the password of oven and 3 more yet.')
+      assert.equal((await page.$$('.unsaved')).length, 1)
+      await click(page, '.unsaved summary')
+      await looksRight(page, 'unsaved-several')
+      await logsIn('oven', await textAt('.unsaved pre'))
+      await showsAll(page, 'the password of fan and 2 more')
+      await program.ctl('user', 'remove', 'fan')
+      await showsAll(page, 'the password of pump and 1 more')
+      const session = await page.createCDPSession()
+      await session.send('Browser.setDownloadBehavior', { behavior: 'allow', downloadPath: program.folder })
+      await click(page, '.unsaved button', 'Download')
+      await showsAll(page, 'You have not saved the password of pump yet.')
+      await click(page, 'button', 'I have saved it')
+      assert.ok(!(await asksBeforeClosing()))
+    },
+  )
 
   await t.test('outlasts a login with the old password, which the page says still works', async () => {
     const old = JSON.parse(await program.ctl('user', 'add', 'gate', '--plain', '--json')).password

@@ -68,7 +68,11 @@ func (a *attempt) ask(i int) {
 	m.check(a.r, func(x answer) {
 		switch x.verdict {
 		case undecided:
-			if x.why != "" {
+			switch {
+			case x.why == "":
+			case m.name() == Identity: // most users never see that setting's name
+				a.why = x.why
+			default:
 				a.why = m.name() + ": " + x.why
 			}
 			a.ask(i + 1)

@@ -112,3 +112,11 @@ func (e *Engine) Silences() []Silence {
 	defer e.mu.Unlock()
 	return slices.DeleteFunc(slices.Concat(e.plan.Silences, e.silences), func(s Silence) bool { return !time.Now().Before(s.Until) })
 }
+
+// SilencesOf returns those Silences that apply to a probe.
+func (e *Engine) SilencesOf(probe string) []Silence {
+	all := e.Silences()
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return slices.DeleteFunc(all, func(s Silence) bool { return !selects(s.Probes, s.Labels, probe, e.plan.Probes[probe]) })
+}

@@ -154,7 +154,7 @@ func TestEachHazardIsAnIncident(t *testing.T) {
 		p.expect(t, "a leak", "+"+cellarKey)
 		w.finds(hallSmoke, cellarLeak)
 		p.expect(t, "and smoke", "+"+hallKey)
-		if got, want := p.open[hallKey], "CRITICAL: hall: smoke is true"; got != want {
+		if got, want := p.open[hallKey], "CRITICAL: hall: Smoke detected"; got != want {
 			t.Errorf("the title is %q, want %q", got, want)
 		}
 		w.finds(alarm("hall", "gas"), hallSmoke, cellarLeak)

@@ -74,6 +74,7 @@ type ruleTable struct {
 	cleared      map[string]bool            // topics that were cleared since the last run
 	unreadable   map[string]unreadableValue // by key, or by topic for a whole message; at most MaxListed
 	format       payloadFormat
+	checked      checkedDevices
 	past         rulePast
 	declarations uint64 // their revision at the last run
 	unread       int    // messages since the last run that were too large to read whole
@@ -219,6 +220,7 @@ func (p *Probe) judgeSample(t *deviceTable, s *valueSample, x terms) {
 	key := keyOf(v.Quantity)
 	p.remember(t, key, s, x)
 	if !x.isJudged() {
+		t.rule.checked.remove(p.checkedName(s))
 		delete(t.rule.unreadable, key)
 		return
 	}
@@ -230,6 +232,7 @@ func (p *Probe) judgeSample(t *deviceTable, s *valueSample, x terms) {
 	if verdict < good {
 		return
 	}
+	t.rule.checked.add(p.scope, p.checkedName(s))
 	t.rule.Seen = p.scope
 	t.rule.Cleared = ""
 	delete(t.rule.cleared, name)

@@ -191,7 +191,7 @@ func parse(all []entry, m *numbered) []entry {
 	if strings.HasSuffix(topic, "/SENSOR") && (hasThermometer || !hasSensor) {
 		all = append(all, place.as(isBusRead, ""))
 	}
-	if !bytes.Contains(m.Payload, []byte("null")) {
+	if !mayHaveNull(m.Payload) {
 		return all
 	}
 	fields, _ := reading.Values(m.Payload) // Report has decoded it
@@ -204,6 +204,16 @@ func parse(all []entry, m *numbered) []entry {
 		}
 	}
 	return all
+}
+
+// mayHaveNull reports whether a payload has one of the words with which firmware says that it has no number.
+func mayHaveNull(payload []byte) bool {
+	for _, word := range [...]string{"null", "nan", "NaN", "NAN", "inf", "Inf", "INF"} {
+		if bytes.Contains(payload, []byte(word)) {
+			return true
+		}
+	}
+	return false
 }
 
 // ValuesIn returns the values of a single message.

@@ -26,6 +26,27 @@ type DeviceCause struct {
 	Names     []string      `json:"names" doc:"Names of the first three devices."`
 	Probes    []string      `json:"probes,omitempty" doc:"The probes that report the devices missing, or the rules that they match."`
 	Common    *DevicesAlike `json:"common,omitempty" doc:"What the devices have in common, if there are at least 3."`
+	Denial    *HiddenDenial `json:"denial,omitempty" doc:"For an alert or a rule: one of the devices whose messages the ACL denies. That may be the cause."`
+}
+
+// HiddenDenial is a denial that a graver finding of its device would hide.
+type HiddenDenial struct {
+	ID      string        `json:"id"`
+	Name    string        `json:"name"`
+	Problem DeviceProblem `json:"problem"`
+}
+
+// hiddenDenial returns the first denial of messages among some devices, or nil.
+func (r *roster) hiddenDenial(some []int32, admin bool) *HiddenDenial {
+	for _, i := range some {
+		e := &r.all[i]
+		for _, f := range e.verdictFindings() {
+			if f.Trouble == judge.IsRejected && f.IsDenial() && !f.AllowedNow {
+				return &HiddenDenial{e.id(), api.Shorten(e.name), problemOf(f.ShownTo(admin))}
+			}
+		}
+	}
+	return nil
 }
 
 // sharedCause is the key by which devices are grouped into a DeviceCause.
@@ -122,6 +143,9 @@ func (r *roster) describeCause(c sharedCause, some []int32, admin bool) DeviceCa
 	if c.hazard != "" {
 		x.Hazard = c.findingOf(first[0]).Hazard
 		x.First.Problem = new(problemOf(*c.findingOf(first[0])))
+	}
+	if c.hazard == "" && (c.rule != "" || c.attention == judge.Alerted) {
+		x.Denial = r.hiddenDenial(some, admin)
 	}
 	x.Newest = timeOf(began(r.first(some, 1, began)[0]))
 	if c.gateway != 0 && r.all[c.gateway-1].visibleTo(admin) {

@@ -28,6 +28,7 @@ type DeviceRule struct {
 	All      string   `json:"all,omitempty" doc:"detectors or batteries, if the rule covers all of them."`
 	Filter   string   `json:"filter,omitempty" doc:"The topic filter, unless the rule is only for this device."`
 	State    string   `json:"state" doc:"ok, matches, unseen (no value received yet) or failing."`
+	Public   string   `json:"public,omitempty" doc:"Title on the status page."`
 	monitorpart.FleetParams
 	Note string `json:"note,omitempty" doc:"For unseen and failing: a description of the reason."`
 }
@@ -101,7 +102,7 @@ func (a *API) rulesOf(r *roster, e *entry, isAdmin bool) []DeviceRule {
 func describeRule(p monitor.StoredProbe, state monitor.RuleState, e *entry) DeviceRule {
 	x := DeviceRule{
 		Probe: p.Name, Text: p.Condition(), Above: p.Above, Below: p.Below, Is: p.Is, For: api.Seconds(p.For),
-		Silent: api.Seconds(p.Silent), Severity: state.Severity, State: "ok",
+		Silent: api.Seconds(p.Silent), Severity: state.Severity, State: "ok", Public: p.Public,
 	}
 	for all, is := range gatewayRules {
 		if isForAll(p, is) {

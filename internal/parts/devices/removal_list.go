@@ -31,6 +31,7 @@ type DeviceRemoval struct {
 	Sessions  []string `json:"sessions,omitempty" doc:"The clients whose sessions end. Their wills are not published."`
 	Watches   []string `json:"watches,omitempty"`
 	Rules     []string `json:"rules,omitempty"`
+	Public    []string `json:"public,omitempty" doc:"The titles of those watches and rules on the status page."`
 	Values    int      `json:"values,omitempty" doc:"Number of current values."`
 	Retained  []string `json:"retained,omitempty" doc:"Topics whose retained messages are deleted. Subscribers receive nothing."`
 	Discovery []string `json:"discovery,omitempty" doc:"Discovery topics that get an empty message, so that Home Assistant forgets the device."`
@@ -86,6 +87,9 @@ func (a *API) describeRemoval(b *broker.Broker, p *removalPlan) DeviceRemoval {
 		isRule[rule.Name] = true
 	}
 	for _, name := range sorted(p.probes) {
+		if title := a.storedProbes()[name].Public; title != "" {
+			x.Public = append(x.Public, title)
+		}
 		if isRule[name] {
 			x.Rules = append(x.Rules, name)
 		} else {
@@ -150,6 +154,7 @@ func (x DeviceRemoval) Text() string {
 	list("sessions", x.Sessions...)
 	list("watches", x.Watches...)
 	list("rules", x.Rules...)
+	list("on the status page", x.Public...)
 	if x.Values > 0 {
 		list("values", fmt.Sprint(x.Values))
 	}

@@ -91,3 +91,33 @@ func (a *API) ruleUserOf(e *entry) probe.User {
 	}
 	return feed.RuleUser(a.table.User(e.user.Name)) // the roster may be some seconds old
 }
+
+// checkSelection returns an error if a rule names a role that no stored user has, or selects no user.
+func (a *API) checkSelection(p monitor.StoredProbe) error {
+	selection := monitorpart.FleetParamsOf(p.FleetSettings).Selection()
+	if selection == "" {
+		return nil
+	}
+	held := map[string]bool{}
+	selectsAny := false
+	for u := range a.table.Users {
+		selectsAny = selectsAny || p.Selects(feed.RuleUser(u))
+		for _, role := range u.Roles {
+			held[role] = true
+		}
+	}
+	for _, role := range p.Role {
+		if held[role] || a.table.Role(role) != nil {
+			continue
+		}
+		hint := "check its spelling"
+		if near := fault.Nearest(role, slices.Sorted(maps.Keys(held))); near != "" {
+			hint = "did you mean " + near + "?"
+		}
+		return fault.New("no device has the role "+fault.Quote(role), hint)
+	}
+	if !selectsAny {
+		return fault.New("the rule would check no device, because no stored user has "+selection, "check the roles and attributes")
+	}
+	return nil
+}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode"
 
@@ -39,15 +40,40 @@ func (a *API) ruleFor(ctx context.Context, s *api.Server, r *roster, e *entry, i
 	if err != nil {
 		return p, err
 	}
-	p.Name = ruleName(p, a.rulesBeside(p))
-	if old := a.storedProbes()[p.Name]; in.All != "" { // the request may only add watches
-		p.Username = old.Username
-		p.Password = api.SecretParam(old.Password)
-		if old.Interval > 0 {
-			p.Interval = cmp.Or(p.Interval, old.Interval.String())
+	p.Name = cmp.Or(in.Rule, ruleName(p, a.rulesBeside(p)))
+	old := a.storedProbes()[p.Name]
+	if in.Rule != "" {
+		if old.Kind != probe.KindValue || old.Target != "" {
+			return p, api.NotFound("rule: this broker has no stored rule "+fault.Quote(in.Rule), "`myelin ctl probe stored` lists them")
 		}
+		p.Severity = cmp.Or(p.Severity, old.Severity)
+		keepOtherLimit(&p, old)
+	}
+	p.Username = old.Username
+	p.Password = api.SecretParam(old.Password)
+	p.Public = old.Public
+	if old.Interval > 0 {
+		p.Interval = cmp.Or(p.Interval, old.Interval.String())
 	}
 	return p, nil
+}
+
+// keepOtherLimit completes a range from an old rule, if p has only one of its ends.
+func keepOtherLimit(p *monitorpart.ProbeParams, old monitor.StoredProbe) {
+	text := func(limit *float64) string {
+		if limit == nil {
+			return ""
+		}
+		return strconv.FormatFloat(*limit, 'g', -1, 64)
+	}
+	switch conditionIn(p) {
+	case "above":
+		p.Below = text(old.Below)
+		p.BelowAttribute = old.BelowAttribute
+	case "below":
+		p.Above = text(old.Above)
+		p.AboveAttribute = old.AboveAttribute
+	}
 }
 
 // rulesBeside returns the stored probes. If p is about a declared value, a device's rule on the undeclared value behind

@@ -314,7 +314,7 @@ func TestAMatchGivesAttention(t *testing.T) {
 			all, _ := h.api.coverage(r)
 			return fmt.Sprint(all)
 		}
-		if got, want := unguarded(), "[{client:zigbee zigbee 1}]"; got != want {
+		if got, want := unguarded(), "[{client:zigbee zigbee 1 false}]"; got != want {
 			t.Errorf("got the unguarded gateways %s, want %s", got, want)
 		}
 		h.mustStore(

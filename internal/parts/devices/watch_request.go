@@ -48,7 +48,8 @@ func (a *API) storeWatch(ctx context.Context, s *api.Server, in *watchIn) (monit
 // requestedWatch returns the watch that a request asks for. old is the watch that it replaces, or the zero value.
 func (a *API) requestedWatch(r *roster, e *entry, in *watchIn, old monitor.StoredProbe) (monitorpart.WatchParams, error) {
 	p := monitorpart.WatchParams{ProbeParams: a.watchOf(r, e)}
-	p.Interval = cmp.Or(in.Interval, watchInterval.String())
+	p.Interval = cmp.Or(in.Interval, cmp.Or(old.Interval, watchInterval).String())
+	p.Public = old.Public
 	if e.source == fromDeclaration && !a.values.HearsAny(e.declared().topics) {
 		return p, api.BadRequest("device: the broker does not track the messages of "+fault.Quote(e.name),
 			"add its topics to history.topics, or specify value and silent")

@@ -58,6 +58,7 @@ type RuleStatus struct {
 	Title     string `json:"title,omitempty" show:"json" doc:"For the kind value: the rule with a readable label and value, as the web UI shows it."`
 	Status    string `json:"status,omitempty" wide:"1" doc:"For the kind value: no value seen yet, ok, matches or failing."`
 	Problem   string `json:"problem,omitempty" wide:"1" doc:"For the kind value: why the last run failed. From watch-device: what can still go unnoticed."`
+	Checked   int    `json:"checked,omitempty" show:"json" doc:"For the kind value: the number of devices whose values it has checked here since it was started or changed."`
 	Concerned
 }
 
@@ -70,7 +71,7 @@ func (m Monitoring) ruleStatuses() func(name string) RuleStatus {
 	return func(name string) RuleStatus {
 		r := rules[name]
 		devices := m.concerned(name, r.Devices, r.Matches)
-		return RuleStatus{r.Condition, m.Monitor.RuleTitle(name), r.Status, r.Problem, devices}
+		return RuleStatus{r.Condition, m.Monitor.RuleTitle(name), r.Status, r.Problem, r.Checked, devices}
 	}
 }
 

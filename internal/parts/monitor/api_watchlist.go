@@ -217,7 +217,16 @@ func testProbe(ctx context.Context, w watcher, in *newProbeIn) (RunInfo, error) 
 	if err := w.part.mayTest(); err != nil {
 		return RunInfo{}, err
 	}
-	return infoOf(new(test(ctx))), nil
+	result := test(ctx)
+	if result.Class == probe.OK && w.part.CheckSelection != nil {
+		if err := w.part.CheckSelection(p); err != nil {
+			result.Class = probe.FailAssertion
+			result.Phase = probe.Response
+			result.Message = err.Error()
+			result.Hint = fault.Of(err)[0].Hint
+		}
+	}
+	return infoOf(&result), nil
 }
 
 type replaceIn struct {

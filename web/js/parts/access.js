@@ -1,5 +1,6 @@
 // What the views of users, roles and tokens have in common.
 import { h } from '../dom.js'
+import { name } from '../format.js'
 import { dialog } from './dialog.js'
 
 /** @import { Page } from '../view.js' */
@@ -53,6 +54,10 @@ export const remove = (page, { what, effect, path, then }) =>
       return done
     },
   })
+
+/** A further sentence for the removal of a probe, if it is on the status page. @param {{ public?: string }} probe */
+export const leavesStatusPage = (probe) =>
+  probe.public ? ` “${name(probe.public, 100)}” disappears from the status page.` : ''
 
 /** The properties of a field for the name of a new user, role or token. */
 export const nameInput = {

@@ -41,6 +41,7 @@ export const ruleFields = () => [
   input('is', 'Equals'),
   input('for', 'For at least', { placeholder: 'no delay, or 10m' }),
   input('silent', 'Or is not updated for', { placeholder: '15m' }),
+  h('p.wide.soft', 'Together with a limit, the time without updates is saved as a second rule.'),
   heading('Devices'),
   selectionFields(),
   heading('Payload'),

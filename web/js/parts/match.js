@@ -2,7 +2,7 @@
 import { address } from '../api.js'
 import { h } from '../dom.js'
 import { count, name, shortName } from '../format.js'
-import { change, remove } from './access.js'
+import { change, leavesStatusPage, remove } from './access.js'
 import { linkButton } from './controls.js'
 import { dialog } from './dialog.js'
 import { deviceLink } from './links.js'
@@ -69,18 +69,18 @@ export const forgetMatch = (probe, device, page) =>
 /**
  * A button that removes a rule.
  *
- * @param {string} probe the name of the rule
+ * @param {{ probe: string, public?: string }} rule
  * @param {string} effect what no longer raises an alert
  * @param {Page} page
  * @param {() => void} [then]
  */
-export const removeRule = (probe, effect, page, then) =>
+export const removeRule = (rule, effect, page, then) =>
   page.may('admin') &&
   linkButton('Remove…', () =>
     remove(page, {
       what: 'the rule',
-      effect,
-      path: address('/monitor/stored-probes/{probe}', { probe }),
+      effect: effect + leavesStatusPage(rule),
+      path: address('/monitor/stored-probes/{probe}', { probe: rule.probe }),
       then,
     }),
   )

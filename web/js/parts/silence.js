@@ -1,11 +1,14 @@
 import { address } from '../api.js'
 import { h } from '../dom.js'
 import { name, plural } from '../format.js'
-import { field, select } from './controls.js'
+import { button, field, select } from './controls.js'
 import { dialog } from './dialog.js'
 import { probeTitle } from './probe-name.js'
+import { time } from './time.js'
 
+/** @import { Answer } from '../api.js' */
 /** @import { Page } from '../view.js' */
+/** @typedef {Answer<'/monitor/silences'>['items'][number]} Silence */
 
 const times = { '1h': '1 hour', '8h': '8 hours', '24h': '1 day', '7d': '7 days' }
 
@@ -71,4 +74,33 @@ export const silenceRule = (page, probe) =>
     { probe },
     [],
     'This mutes the rule for every device that it covers. To ignore one stuck detector, click Forget on its page instead.',
+  )
+
+/** The button that ends a silence, unless that is in the configuration. @param {Silence} it @param {Page} page */
+export const endButton = (it, page) =>
+  it.id > 0 &&
+  page.may('operate') &&
+  button('End', async () => {
+    const done = await page.act('DELETE', `/monitor/silences/${it.id}`)
+    if (done) page.say('The silence has ended. Alerts that are still firing will be sent now.')
+  })
+
+/** Says on the page of a probe that it is silenced. @param {Silence[]} all @param {Page} page */
+export const silenceNotes = (all, page) =>
+  all.map((it) =>
+    h(
+      'div.caution',
+      { key: `silence ${it.id || JSON.stringify(it)}` },
+      h(
+        'p.name',
+        !it.alerts || it.alerts.includes('*')
+          ? 'Silenced'
+          : `The alert ${name(it.alerts.join(', '))} is silenced`,
+        ' until ',
+        time(it.until, page.now),
+        it.who && ` by ${name(it.who)}`,
+        it.why ? `: ${name(it.why, 300)}` : '.',
+      ),
+      endButton(it, page),
+    ),
   )

@@ -2,7 +2,7 @@
 import { address } from '../api.js'
 import { Description, h } from '../dom.js'
 import { name } from '../format.js'
-import { change, remove } from './access.js'
+import { change, leavesStatusPage, remove } from './access.js'
 import { button, field, onSubmit } from './controls.js'
 
 /** @import { Content, Props } from '../dom.js' */
@@ -81,11 +81,13 @@ export function editedEntry({ at, memory }, stored) {
  * @param {Edit} [it.edit] describes the result of editedEntry
  * @param {Content} it.fields each is named like its parameter
  * @param {(values: FormData) => Record<string, unknown>} it.body
+ * @param {(body: Record<string, any>) => Record<string, any>[]} [it.split] adds further entries to test and save with it
  * @param {(answer: any) => boolean} it.passed
  * @param {(answer: any) => Content} it.result
  * @param {() => void} [it.then] is called after saving, and after an edit is cancelled
  */
-export function testedForm(page, { what, path, taken, edit, fields, body, passed, result, then }) {
+export function testedForm(page, it) {
+  const { what, path, taken, edit, fields, body, split = (one) => [one], passed, result, then } = it
   const { saved = 0, editing } = page.memory
   const revision = editing?.entry.revision
   const key = JSON.stringify([saved, edit?.values.name, revision])
@@ -108,8 +110,18 @@ export function testedForm(page, { what, path, taken, edit, fields, body, passed
     const { promise: discarded, resolve: discard } = Promise.withResolvers()
     const own = { key, body: { ...kept, ...body(values) }, answer: undefined, discard }
     page.remember({ trial: own })
-    own.answer = await Promise.race([page.act('POST', `${path}/test`, own.body), discarded])
+    own.answer = await Promise.race([testAll(split(own.body)), discarded])
     if (page.memory.trial === own) page.remember({ trial: own.answer && own })
+  }
+  /** Returns the first answer that has not passed, or else that of the first entry. @param {unknown[]} entries */
+  async function testAll(entries) {
+    let first
+    for (const entry of entries) {
+      const answer = await page.act('POST', `${path}/test`, entry)
+      if (!answer || !passed(answer)) return answer
+      first ??= answer
+    }
+    return first
   }
   /** The changed values can be tested at once, even if the last test is still waiting for its timeout. */
   function noteInput() {
@@ -126,8 +138,13 @@ export function testedForm(page, { what, path, taken, edit, fields, body, passed
     then?.()
   }
   async function save() {
-    const done = await change(page, `Saved the ${what}.`, 'POST', path, { ...trial.body, replace, revision })
-    if (done) leave()
+    const [main, ...further] = split(trial.body)
+    const all = [
+      { ...main, replace, revision },
+      ...further.map((one) => ({ ...one, replace: taken.includes(one.name) })),
+    ]
+    for (const entry of all) if (!(await change(page, `Saved the ${what}.`, 'POST', path, entry))) return
+    leave()
   }
   const saving = replace && !edit ? `Replace the stored ${what}` : 'Save'
   return h(
@@ -234,12 +251,12 @@ export const editButton = (page, entry) =>
 export const removeButton = (page, what, effect, path, then) =>
   button('Remove…', () => remove(page, { what, effect, path, then }), { class: 'danger' })
 
-/** @param {Page} page @param {string} probe @param {() => void} [then] */
-export const removeProbe = (page, probe, then) =>
+/** @param {Page} page @param {{ probe: string, public?: string }} it @param {() => void} [then] */
+export const removeProbe = (page, it, then) =>
   removeButton(
     page,
-    `the probe ${name(probe)}`,
-    'The probe stops and its alerts are cleared. Its history is kept.',
-    address('/monitor/stored-probes/{probe}', { probe }),
+    `the probe ${name(it.probe)}`,
+    `The probe stops and its alerts are cleared. Its history is kept.${leavesStatusPage(it)}`,
+    address('/monitor/stored-probes/{probe}', { probe: it.probe }),
     then,
   )

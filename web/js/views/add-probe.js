@@ -74,6 +74,7 @@ export default view({
           insecure: values.has('insecure'),
           ...(values.has('field') && { ...fleetParams(values), field: listIn(values, 'field') }),
         }),
+        split: splitRule,
         passed: (run) => run.class === 'ok',
         result: (run) => [
           h('p.outcome', { role: 'status' }, outcome(run), h('code.name', name(run.target))),
@@ -97,6 +98,21 @@ export default view({
   },
 })
 
+/**
+ * A rule has one condition, so a time without updates beside a limit becomes a second rule.
+ *
+ * @param {Record<string, any>} body
+ */
+function splitRule(body) {
+  const limits = ['above', 'below', 'above_attribute', 'below_attribute', 'is']
+  if (!body.silent || !limits.some((key) => body[key])) return [body]
+  const absence = Object.entries(body).filter(([key]) => ![...limits, 'for', 'public'].includes(key))
+  return [
+    { ...body, silent: undefined },
+    { ...Object.fromEntries(absence), name: `${body.name}: not updated` },
+  ]
+}
+
 /** What the list says about a probe, apart from its settings. */
 const remarks = [
   'unused',
@@ -106,6 +122,7 @@ const remarks = [
   'status',
   'problem',
   'device_id',
+  'checked',
   'matching',
   'matches',
   'revision',
@@ -186,5 +203,5 @@ const row = (it, page) =>
       it.only && h('span.name', `, only ${name(it.only, 200)}`),
       it.unused && h('p.name', h('b', 'Not running: '), name(it.unused, 300)),
     ),
-    h('td.number', isEditable(it) && editButton(page, it.probe), removeProbe(page, it.probe)),
+    h('td.number', isEditable(it) && editButton(page, it.probe), removeProbe(page, it)),
   )

@@ -7,7 +7,7 @@ import { probeLink, watchLink } from '../parts/links.js'
 import { matchLink, matchWords, someMatches } from '../parts/match.js'
 import { isBell, isRule, noteTitles, probeTitle, watchedBy } from '../parts/probe-name.js'
 import { recovery } from '../parts/problem.js'
-import { silence, silenceRule } from '../parts/silence.js'
+import { endButton, silence, silenceRule } from '../parts/silence.js'
 import { mark, state } from '../parts/state.js'
 import { tableHead, tableRow } from '../parts/table.js'
 import { time } from '../parts/time.js'
@@ -463,7 +463,7 @@ const silenced = (it, page) =>
         name([it.who, it.why].filter(Boolean).join(': '), 300) || (it.id ? '' : 'in the configuration'),
       ),
     ),
-    it.id > 0 && page.may('operate') && button('End', () => end(it, page)),
+    endButton(it, page),
   )
 
 /** What a silence is about: "down of cloud-bridge". @param {Silence} it */
@@ -479,12 +479,6 @@ function scope(it) {
   const alerts =
     named?.map((one) => (one.includes('*') ? `alerts that match “${one}”` : one)).join(', ') ?? 'all alerts'
   return where.length ? `${alerts} of ${where.join(', ')}` : alerts
-}
-
-/** @param {Silence} it @param {Page} page */
-async function end(it, page) {
-  const done = await page.act('DELETE', `/monitor/silences/${it.id}`)
-  if (done) page.say('The silence has ended. Alerts that are still firing will be sent now.')
 }
 
 /** Keeps only the next occurrence of each recurring maintenance window. @param {Maintenance[]} all */

@@ -298,7 +298,7 @@ function ruleLine(rule, it, page) {
     h(
       'div.buttons',
       match && isShared && forgetMatch(rule.probe, match.device, page),
-      it.can_rule && removeRule(rule.probe, effect, page),
+      it.can_rule && removeRule(rule, effect, page),
     ),
   )
 }

@@ -17,6 +17,7 @@ import { dialog } from '../parts/dialog.js'
  * @property {string[]} [sessions]
  * @property {string[]} [watches]
  * @property {string[]} [rules]
+ * @property {string[]} [public]
  * @property {number} [values]
  * @property {string[]} [retained]
  * @property {string[]} [discovery]
@@ -65,6 +66,7 @@ function deleted(it) {
     group(it.sessions, (n) => `${plural(n, 'session')}, with any queued messages`),
     group(it.watches, (n) => (n === 1 ? '1 watch' : `${count(n)} watches`)),
     group(it.rules, (n) => plural(n, 'rule')),
+    group(it.public, (n) => `${plural(n, 'entry', 'entries')} on the status page`),
     it.values && h('li', plural(it.values, 'current value')),
     group(it.retained, (n) => plural(n, 'retained message')),
     group(it.discovery, (n) => `${plural(n, 'discovery message')}, so Home Assistant forgets it too`),

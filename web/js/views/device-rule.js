@@ -1,9 +1,9 @@
 // "Alert…" beside a value: the dialog that stores a rule on it.
 import { address } from '../api.js'
 import { h } from '../dom.js'
-import { name, span } from '../format.js'
+import { name } from '../format.js'
 import { askForReceiver, storeAlert } from '../parts/alert-me.js'
-import { checkbox, field, linkButton, select } from '../parts/controls.js'
+import { field, linkButton, select } from '../parts/controls.js'
 import { valueText } from '../parts/device.js'
 import { dialog } from '../parts/dialog.js'
 import { fleetParams, limitAttributeField, selectionFields, timeFields } from '../parts/fleet-rule.js'
@@ -67,7 +67,8 @@ const conditionOf = (rule) =>
   rule && /** @type {Condition[]} */ (['above', 'below', 'is', 'silent']).find((one) => has(rule, one))
 
 /** The roles and attributes of a rule's devices, for comparisons. @param {Partial<Rule>} [rule] */
-const selectionOf = (rule) => JSON.stringify([rule?.role ?? [], rule?.attribute ?? []])
+const selectionOf = (rule) =>
+  JSON.stringify([rule?.role?.toSorted() ?? [], rule?.attribute?.toSorted() ?? []])
 
 /** The rule on a value with a condition. The API lists a device's own rules first. @param {Device} it @param {Value} value @param {Condition} which */
 const similarRule = (it, value, which) =>
@@ -94,11 +95,12 @@ function ruleDialog(it, value, page) {
   let filter = edited?.filter ?? value.filter
   let selection = selectionOf(edited)
   let hasOwnLimits = Boolean(ownLimit(edited, condition))
-  /** The stored rule that saving would replace. @param {Condition} which */
+  /** The stored rule that saving changes. The request names it, so the broker replaces no other. @param {Condition} which */
   const earlier = (which) =>
     it.rules?.find(
       (rule) =>
         rule.value === value.name &&
+        !rule.each &&
         has(rule, which) &&
         selectionOf(rule) === selection &&
         (rule.filter ?? value.filter) === filter,
@@ -146,7 +148,7 @@ function ruleDialog(it, value, page) {
               { key: 'rare' },
               'This value is not updated regularly. Choose a time longer than the longest gap between updates.',
             )
-          : !earlier('silent') && silenceTick(value),
+          : 'silent' in conditions && !earlier('silent') && alsoSilence(value),
         h(
           'details',
           { key: 'filter', open: Boolean(edited?.filter), input: widen },
@@ -180,7 +182,7 @@ function ruleDialog(it, value, page) {
     },
     async run(form) {
       const here = location.hash
-      const replaced = () => [earlier(condition)?.text, form.has('silent') && earlier('silent')?.text].join()
+      const replaced = () => [earlier(condition)?.text, alsoSilent(form) && earlier('silent')?.text].join()
       const seen = replaced()
       const current = await reload(it, page)
       if (!current) return false
@@ -280,14 +282,18 @@ function silenceField(value, earlier) {
 }
 
 /** A dead sensor never crosses a limit, so a regular value also gets a rule on its absence. @param {Value} value */
-function silenceTick(value) {
+function alsoSilence(value) {
   const seconds = threePeriods(value)
-  const props = { name: 'silent', value: seconds, checked: true }
-  return seconds > 0 && checkbox(`Also when no value arrives for ${span(seconds)}`, props)
+  const choices = { ...timeChoices([...silences, seconds]), 0: 'no alert' }
+  const control = select(choices, { name: 'also_silent', value: `${seconds}` })
+  return h('div', { key: 'also' }, field('Or when it is not updated', control))
 }
 
+/** The seconds that were chosen in `alsoSilence`, or 0. @param {FormData} form */
+const alsoSilent = (form) => Number(form.get('also_silent'))
+
 /**
- * What the dialog does not show of a replaced rule is kept: its severity, and the other end of a range.
+ * The broker keeps what the dialog does not show of a replaced rule.
  *
  * @param {Device} it
  * @param {Value} value
@@ -299,19 +305,13 @@ async function save(it, value, { condition, replaced }, form, page) {
   const text = (/** @type {string} */ key) => String(form.get(key)).trim()
   const { role, attribute, ...reading } = fleetParams(form)
   const filter = text('filter') === value.filter ? undefined : text('filter')
-  const about = { value: value.name, filter, role, attribute, severity: replaced?.severity }
-  if (condition !== 'silent') {
-    const typed = text(condition)
-    const state = statesOf(value).find(({ word }) => word.toLowerCase() === typed.toLowerCase())
-    const hasOwnLimit = !form.has(condition)
-    const limit = {
-      ...(!hasOwnLimit && { above: replaced?.above?.toString(), below: replaced?.below?.toString() }),
-      ...reading,
-      ...(!hasOwnLimit && { [condition]: state?.raw ?? typed }),
-      for: `${text('for')}s`,
-    }
-    const stored = await storeAlert(it.id, { ...about, ...limit }, page)
-    if (!stored) return false
-  }
-  return !form.has('silent') || storeAlert(it.id, { ...about, silent: `${text('silent')}s` }, page)
+  const about = { value: value.name, filter, role, attribute, replace: false }
+  const rule = replaced?.probe
+  if (condition === 'silent') return storeAlert(it.id, { ...about, rule, silent: `${text('silent')}s` }, page)
+  const state = statesOf(value).find(({ word }) => word.toLowerCase() === text(condition).toLowerCase())
+  const limit = form.has(condition) && { [condition]: state?.raw ?? text(condition) }
+  if (!(await storeAlert(it.id, { ...about, rule, ...reading, ...limit, for: `${text('for')}s` }, page)))
+    return false
+  const absence = { ...about, severity: replaced?.severity, silent: `${alsoSilent(form)}s` }
+  return !alsoSilent(form) || storeAlert(it.id, absence, page)
 }

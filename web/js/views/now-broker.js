@@ -188,7 +188,9 @@ function dropped({ dropped, dropped_by, from, step_ms }, page) {
   const today = dropped.past.filter((n, i) => n > 0 && Date.parse(from) + (i + 1) * step_ms > midnight)
   const sum = today.reduce((all, n) => all + n, 0)
   if (!sum) return undefined
-  const reasons = Object.keys(dropped_by ?? {})
-  const text = `${count(sum)} today${reasons.length === 1 ? `, all ${reasons[0].replaceAll('_', ' ')}` : ''}`
+  // The reasons are counted since the broker started, which may have been today.
+  const reasons = Object.entries(dropped_by ?? {})
+  const [only] = reasons.length === 1 && reasons[0][1] >= sum ? reasons[0] : []
+  const text = `${count(sum)} today${only ? `, all ${only.replaceAll('_', ' ')}` : ''}`
   return h('a', { href: page.link('settings') }, text)
 }

@@ -23,18 +23,34 @@ import { time } from '../parts/time.js'
 export function concernRow(it, bells, page) {
   const words = wordsOf(it, page) ?? ofBell(it, bells, page)
   if (!words) return problem(it.problems[0], page)
+  const denial = it.cause?.denial
   return problemRow(
     it.key,
     it.urgency,
     {
       since: it.cause?.since ?? it.outage?.from ?? it.strangers?.[0].problem.since ?? it.problems[0]?.since,
       ...words,
-      text: [words.text, it.problems.length > 0 && noticed(it, bells, page)],
-      actions: [words.actions, silenceButton(it.problems, page), dismissButton([it], page)],
+      text: [words.text, denial && denied(denial, page), it.problems.length > 0 && noticed(it, bells, page)],
+      actions: [
+        words.actions,
+        denial && allowButton(denial, page),
+        silenceButton(it.problems, page),
+        dismissButton([it], page),
+      ],
     },
     page,
   )
 }
+
+/** A denial that may be why a device or its value is missing. @param {NonNullable<Cause['denial']>} it @param {Page} page */
+const denied = (it, page) =>
+  h(
+    'p',
+    'The ACL denies messages from ',
+    deviceLink(page, it),
+    it.problem.topic && [' to ', h('code.name', name(it.problem.topic, 200))],
+    '.',
+  )
 
 /** @param {Problem[]} problems @param {Page} page */
 export function silenceButton(problems, page) {
@@ -284,7 +300,7 @@ function troubled({ attention, title, count: n, names, first }, page) {
   }
 }
 
-/** The "Allow…" button for a device with a denied topic. @param {Cause['first']} device @param {Page} page */
+/** The "Allow…" button for a device with a denied topic. @param {Pick<Cause['first'], 'id' | 'problem'>} device @param {Page} page */
 const allowButton = ({ id, problem }, page) =>
   problem?.denied &&
   page.may('admin') &&

@@ -1,19 +1,23 @@
-// The page of a rule on a value: its state, and the devices that match it.
+// The page of a rule on a value: its state, and the devices that match it or have matched it.
+import { get, maybe } from '../api.js'
 import { h } from '../dom.js'
 import { age, asSentence, count, name, plural } from '../format.js'
 import { linkButton } from '../parts/controls.js'
-import { head } from '../parts/head.js'
+import { head, section } from '../parts/head.js'
 import { toProbes } from '../parts/links.js'
 import { forgetMatch, matchText, removeRule } from '../parts/match.js'
+import { pager } from '../parts/pager.js'
 import { probeTitle, realName } from '../parts/probe-name.js'
 import { told } from '../parts/problem.js'
 import { silenceRule } from '../parts/silence.js'
 import { mark, state, stateOf } from '../parts/state.js'
 import { plainTable, tableRow } from '../parts/table.js'
+import { time } from '../parts/time.js'
 import { editProbe } from './probe-stored.js'
 
 /** @import { Answer } from '../api.js' */
 /** @import { Problem } from '../concerns.js' */
+/** @import { Content } from '../dom.js' */
 /** @import { Page } from '../view.js' */
 /** @typedef {Answer<'/monitor/stored-probes'>['items'][number]} Stored */
 
@@ -34,20 +38,25 @@ export function ruleState(problem, stored) {
  * @param {Answer<'/monitor/probes/{probe}'>} it
  * @param {Problem | undefined} problem
  * @param {Stored | undefined} stored
+ * @param {Content} silenced
  * @param {Page} page
  */
-export function rule(it, problem, stored, page) {
+export function rule(it, problem, stored, silenced, page) {
   const leave = () => (location.hash = page.link('probes'))
   const heading = head(probeTitle(it.probe), {
     path: [toProbes(page)],
-    lead: [ruleState(problem, stored), h('code.name', name(it.subscribe ?? ''))],
+    lead: [
+      ruleState(problem, stored),
+      h('code.name', name(it.subscribe ?? '')),
+      it.checked ? h('span', `${plural(it.checked, 'device')} checked`) : null,
+    ],
     actions: [
       page.may('operate') && linkButton('Silence…', () => silenceRule(page, it.probe)),
       editProbe(stored, page, linkButton),
-      stored && removeRule(it.probe, 'The rule will no longer raise alerts for any device.', page, leave),
+      stored && removeRule(stored, 'The rule will no longer raise alerts for any device.', page, leave),
     ],
   })
-  const top = [heading, realName(it.probe, 'In commands, this rule')]
+  const top = [heading, realName(it.probe, 'In commands, this rule'), silenced]
   if (!problem) return top
   if (!problem.matches) return [top, h('p.reason.name', asSentence(name(problem.cause, 400)))]
   const more = (problem.matching ?? 0) - problem.matches.length
@@ -65,7 +74,50 @@ export function rule(it, problem, stored, page) {
           h('td.number', forgetMatch(it.probe, match.device, page)),
         ),
       ),
-      h('p.soft', more > 0 && `And ${count(more)} more. `, told(problem, page)),
+      h(
+        'p.soft',
+        more > 0 && [
+          h(
+            'a',
+            { href: page.link('devices', { show: 'attention', probe: it.probe }) },
+            `And ${count(more)} more`,
+          ),
+          '. ',
+        ],
+        told(problem, page),
+      ),
     ),
   ]
+}
+
+/** @param {string} probe @param {URLSearchParams} at */
+export const matchedQuery = (probe, at) =>
+  maybe(get('/monitor/events', { probe, kind: 'device', limit: 20, cursor: at.get('cursor') }))
+
+/** When matches began and ended. @param {Answer<'/monitor/events'> | undefined} events @param {Page} page */
+export function earlierMatches(events, page) {
+  if (!events) return null
+  const turns = {
+    Newest: page.at.has('cursor') && { cursor: '' },
+    Older: events.next !== undefined && { cursor: events.next },
+  }
+  return section(
+    'What happened',
+    events.items.length === 0 && h('p.soft', 'No match is on record.'),
+    h(
+      'ol.events',
+      events.items.map((it) =>
+        h(
+          'li',
+          time(it.time, page.now),
+          mark(
+            { began: /** @type {const} */ ('warning'), recovered: /** @type {const} */ ('ok') }[it.state] ??
+              'silent',
+          ),
+          h('span.name', name(it.text, 300), it.state !== 'began' && h('span.soft', ` (${it.state})`)),
+        ),
+      ),
+    ),
+    pager('events', '', turns, page),
+  )
 }

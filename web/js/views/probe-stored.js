@@ -25,7 +25,7 @@ export const editProbe = (it, page, control = button) =>
 
 /** @param {Stored | undefined} it only administrators get it @param {Page} page */
 export const storedActions = (it, page) =>
-  it && [editProbe(it, page), removeProbe(page, it.probe, () => (location.hash = toProbes(page)[1]))]
+  it && [editProbe(it, page), removeProbe(page, it, () => (location.hash = toProbes(page)[1]))]
 
 /** The switch that puts a probe on the status page. @param {Stored | undefined} it @param {Page} page */
 export function statusSwitch(it, page) {

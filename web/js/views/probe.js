@@ -16,13 +16,13 @@ import { head, options, section } from '../parts/head.js'
 import { deviceAddress, toProbes } from '../parts/links.js'
 import { isBell, isRule, noteTitles, probeTitle, realName, watchesDevices } from '../parts/probe-name.js'
 import { runNow, withoutClass, works } from '../parts/run-now.js'
-import { silence } from '../parts/silence.js'
+import { silence, silenceNotes } from '../parts/silence.js'
 import { mark, state, stateOf } from '../parts/state.js'
 import { plainTable, tableRow } from '../parts/table.js'
 import { exact, time } from '../parts/time.js'
 import { view } from '../view.js'
 import { lateDevices, lateQuery } from './probe-late.js'
-import { rule } from './probe-rule.js'
+import { earlierMatches, matchedQuery, rule } from './probe-rule.js'
 import { absentProbe, statusSwitch, storedActions } from './probe-stored.js'
 import { failureOf, outcome, reason, runDetails } from './run.js'
 
@@ -83,7 +83,8 @@ export default view({
       places: get('/monitor/timeline', { probe, ...limits, step, by: 'location', durations: true }),
       runs: maybe(get('/monitor/runs', { probe, limit: 8 })),
       events: maybe(get('/monitor/events', { probe, limit: 6 })),
-      ...(memory.isRule === true && { problems: concernQueries.problems }),
+      silences: maybe(get('/monitor/silences', { probe })),
+      ...(memory.isRule === true && { problems: concernQueries.problems, matched: matchedQuery(probe, at) }),
       ...(memory.isBell === true && { watched: maybe(get('/devices', { probe, flat: true, limit: 1 })) }),
       ...(memory.hasDevices === true && { late: lateQuery(probe, at) }),
       ...(at.has('compare') && {
@@ -91,7 +92,9 @@ export default view({
       }),
     }
   },
-  draw({ it, summary, day, all, places, runs, events, past, late, problems, stored, watched }, page) {
+  draw(answers, page) {
+    const { it, summary, day, all, places, runs, events, past, late, problems, stored, watched } = answers
+    const silenced = silenceNotes(answers.silences?.items ?? [], page)
     const probe = page.at.get('probe') ?? ''
     const own = stored?.items.find((one) => one.probe === probe)
     if (!it)
@@ -111,7 +114,7 @@ export default view({
     if (watched?.items.length) return void location.replace(deviceAddress(page, watched.items[0].id))
     if (isRule(it)) {
       const problem = problems?.items.find((one) => one.probe === it.probe)
-      return problems && rule(it, problem, own, page)
+      return problems && [rule(it, problem, own, silenced, page), earlierMatches(answers.matched, page)]
     }
     const usual = spanOf(day, slotsOf(day.groups[0], day.steps), page.now).label
     if (usual !== (page.memory.usual ?? wholeDay.label)) return void page.remember({ usual })
@@ -128,6 +131,7 @@ export default view({
         actions: [actions(it, page), storedActions(own, page)],
       }),
       realName(it.probe, 'In alerts and commands, this probe'),
+      silenced,
       statusSwitch(own, page),
       it.description && h('p.name', name(it.description, 500)),
       cause &&

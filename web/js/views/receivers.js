@@ -69,7 +69,7 @@ export default view({
           : 'Until you add a receiver, alerts appear only in the web UI.',
       }),
       all.length > 0 &&
-        table('stacked stored', ['Receiver', 'Receives', h('td')], all, (it) => row(it, page)),
+        table('stacked stored', ['Receiver', 'Receives', h('td')], all, (it) => row(it, all, page)),
       section(
         edited ? h('span.name', `Edit ${name(edited.receiver)}`) : 'Add a receiver',
         testedForm(page, {
@@ -131,8 +131,14 @@ function fields(kind, page) {
   ]
 }
 
-/** @param {Receiver} it @param {Page} page */
-const row = (it, page) =>
+/** @param {Receiver} it @param {Receiver[]} all */
+const effectOfRemoval = (it, all) =>
+  it.unused || all.some((other) => other !== it && !other.unused)
+    ? 'It will no longer receive alerts.'
+    : 'This is your last receiver. Without it, alerts appear only in the web UI.'
+
+/** @param {Receiver} it @param {Receiver[]} all @param {Page} page */
+const row = (it, all, page) =>
   tableRow(
     { key: `${it.stored} ${it.receiver}` },
     [
@@ -159,7 +165,7 @@ const row = (it, page) =>
             removeButton(
               page,
               `the receiver ${name(it.receiver)}`,
-              'It will no longer receive alerts.',
+              effectOfRemoval(it, all),
               address('/monitor/receivers/{receiver}', { receiver: it.receiver }),
             ),
           ]

@@ -67,6 +67,22 @@ export default {
     draw(place, devicesView.draw(answers, { ...page, at: new URLSearchParams(), has: () => false }))
     equal(place.querySelector('label:has([value=online])')?.textContent, 'Online 23 + 9 heard')
   },
+  'a reason for the drops of today is given only if it covers all of them'() {
+    /** @param {number} denied since the broker started */
+    function dropped(denied) {
+      const received = { now: 0, past: Array(144).fill(0) }
+      const history = {
+        from: ago(1),
+        step_ms: 60_000,
+        received,
+        dropped: { past: [10] },
+        dropped_by: { denied },
+      }
+      const all = texts('dd', { devices: { counts: counts(3, 3) }, history })
+      return all.find((it) => it?.includes('today'))
+    }
+    equal([dropped(10), dropped(3)], ['10 today, all denied', '10 today'])
+  },
   'gateways and detectors without an alert are sorted by name'() {
     const all = ['shed', 'Hall', 'attic'].map((name) => ({ id: name, name, detectors: 1 }))
     const devices = { counts: counts(3, 3), unguarded: all, unwatched: all }
