@@ -70,3 +70,11 @@ func TestTextAroundATableIsNoUser(t *testing.T) {
 		}
 	}
 }
+
+func TestHeadersWithSpaces(t *testing.T) {
+	var got *item
+	_, faults := parseImport([]byte("User,Client Id,Attribute.Max Temp\nada,a-1,8\n"), func(x *item) { got = x })
+	if len(faults) > 0 || *got.ClientID != "a-1" || fmt.Sprint(got.Attributes) != "[max_temp=8]" {
+		t.Errorf("got %+v and %v, want the client ID a-1 and max_temp=8", got, faults)
+	}
+}
