@@ -213,7 +213,7 @@ export async function visit(t, program) {
   const faults = []
   page.on('pageerror', (error) => faults.push(String(error)))
   t.after(() => assert.deepEqual(faults, []))
-  await page.setViewport({ width: 1366, height: 900 })
+  await page.setViewport({ width: 1280, height: 900 })
   await logIn(page, program)
   return page
 }

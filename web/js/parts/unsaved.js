@@ -2,7 +2,7 @@
 // them. While the view does not show one, a reminder above it does, and the browser asks before it closes the tab.
 import { get } from '../api.js'
 import { h } from '../dom.js'
-import { count, name } from '../format.js'
+import { asSentence, count, name } from '../format.js'
 import { button } from './controls.js'
 import { save } from './download.js'
 
@@ -116,7 +116,7 @@ function offer(what, { text, file }, page) {
   return h(
     'div',
     { key: what },
-    h('p.name', `This is ${what}:`),
+    h('p.name', asSentence(what).replace(/\.$/, ':')),
     h('pre', { tabIndex: 0 }, text),
     h('div.buttons', file && button('Download', () => download(file)), button('I have saved it', done)),
   )

@@ -114,7 +114,7 @@ export function earlierMatches(events, page) {
             { began: /** @type {const} */ ('warning'), recovered: /** @type {const} */ ('ok') }[it.state] ??
               'silent',
           ),
-          h('span.name', name(it.text, 300), it.state !== 'began' && h('span.soft', ` (${it.state})`)),
+          h('span.name', name(it.text, 300)),
         ),
       ),
     ),
