@@ -32,7 +32,9 @@ func TestForwardOperations(t *testing.T) {
 		Name: "sink", Kind: "http", Filters: forward.Patient([]string{"home/+"}), Except: []string{"home/camera"},
 		Preview: func(m *forward.Message) (string, error) { return "POST \x1b" + string(m.Payload), nil },
 		Work: func(ctx context.Context, q *forward.Queue) error {
-			return q.Batches(ctx, forward.BatchOptions{LookAhead: true}, func(context.Context, forward.Batch) error { return *answer.Load() })
+			return q.Batches(ctx, forward.BatchOptions{LookAhead: true}, func(context.Context, forward.Batch) error {
+				return *answer.Load()
+			})
 		},
 	}})
 	if err != nil {

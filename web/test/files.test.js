@@ -37,7 +37,11 @@ test('a list of devices', async (t) => {
   })
 
   await t.test('may be in UTF-16, with a title, spaces in its header and CR line ends', async () => {
-    const saved = `\ufeffDevices, May\n\n${table.replace('user,password,plain', 'User Name,Password,Plain,Attribute.Max Temp')}`.replaceAll('\n', '\r')
+    const saved =
+      `\ufeffDevices, May\n\n${table.replace('user,password,plain', 'User Name,Password,Plain,Attribute.Max Temp')}`.replaceAll(
+        '\n',
+        '\r',
+      )
     assert.match(await check(Buffer.from(saved, 'utf16le')), /added\s+2/i)
     await click(page, 'button', 'Import')
     await showsAll(page, 'Imported')

@@ -3,14 +3,13 @@ package devices
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
-	"github.com/myelin-mqtt/myelin/internal/monitor"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/parts/devices/feed"
+	"github.com/myelin-mqtt/myelin/internal/parts/devices/rules"
 	"github.com/myelin-mqtt/myelin/internal/parts/devices/series"
 	monitorpart "github.com/myelin-mqtt/myelin/internal/parts/monitor"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
@@ -70,19 +69,12 @@ func (a *API) coverElements(p *monitorpart.ProbeParams, x *subject, in *watchIn)
 		p.Device = x.id()
 		owner = x.name
 	}
-	p.Name = fmt.Sprintf("%s: %s %s", owner, field, conditionIn(p))
+	p.Name = fmt.Sprintf("%s: %s %s", owner, field, rules.Condition(p))
 	return err
 }
 
 // isInElement reports whether the path of a value in a message may be that of a field in an element of a list.
 func isInElement(path, field string) bool { return strings.HasSuffix("."+path, "."+field) }
-
-// hasSameDevices reports whether a stored rule and a new one select the same devices and elements.
-func hasSameDevices(stored monitor.FleetSettings, in monitorpart.FleetParams) bool {
-	x, _ := in.Settings() // the request has been checked
-	sameRoles := slices.Equal(slices.Sorted(slices.Values(stored.Role)), slices.Sorted(slices.Values(x.Role)))
-	return sameRoles && maps.Equal(stored.Attribute, x.Attribute) && stored.Each == x.Each
-}
 
 // ruleUserOf returns the stored user of a device, or nil.
 func (a *API) ruleUserOf(e *entry) probe.User {
@@ -90,34 +82,4 @@ func (a *API) ruleUserOf(e *entry) probe.User {
 		return nil
 	}
 	return feed.RuleUser(a.table.User(e.user.Name)) // the roster may be some seconds old
-}
-
-// checkSelection returns an error if a rule names a role that no stored user has, or selects no user.
-func (a *API) checkSelection(p monitor.StoredProbe) error {
-	selection := monitorpart.FleetParamsOf(p.FleetSettings).Selection()
-	if selection == "" {
-		return nil
-	}
-	held := map[string]bool{}
-	selectsAny := false
-	for u := range a.table.Users {
-		selectsAny = selectsAny || p.Selects(feed.RuleUser(u))
-		for _, role := range u.Roles {
-			held[role] = true
-		}
-	}
-	for _, role := range p.Role {
-		if held[role] || a.table.Role(role) != nil {
-			continue
-		}
-		hint := "check its spelling"
-		if near := fault.Nearest(role, slices.Sorted(maps.Keys(held))); near != "" {
-			hint = "did you mean " + near + "?"
-		}
-		return fault.New("no device has the role "+fault.Quote(role), hint)
-	}
-	if !selectsAny {
-		return fault.New("the rule would check no device, because no stored user has "+selection, "check the roles and attributes")
-	}
-	return nil
 }

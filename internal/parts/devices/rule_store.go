@@ -6,15 +6,13 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
-	"unicode"
 
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
-	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
+	"github.com/myelin-mqtt/myelin/internal/parts/devices/rules"
 	"github.com/myelin-mqtt/myelin/internal/parts/devices/series"
 	"github.com/myelin-mqtt/myelin/internal/parts/devices/zigbee"
 	monitorpart "github.com/myelin-mqtt/myelin/internal/parts/monitor"
@@ -40,14 +38,14 @@ func (a *API) ruleFor(ctx context.Context, s *api.Server, r *roster, e *entry, i
 	if err != nil {
 		return p, err
 	}
-	p.Name = cmp.Or(in.Rule, ruleName(p, a.rulesBeside(p)))
+	p.Name = cmp.Or(in.Rule, rules.Name(p, a.rulesBeside(p)))
 	old := a.storedProbes()[p.Name]
 	if in.Rule != "" {
 		if old.Kind != probe.KindValue || old.Target != "" {
 			return p, api.NotFound("rule: this broker has no stored rule "+fault.Quote(in.Rule), "`myelin ctl probe stored` lists them")
 		}
 		p.Severity = cmp.Or(p.Severity, old.Severity)
-		keepOtherLimit(&p, old)
+		rules.KeepOtherLimit(&p, old)
 	}
 	p.Username = old.Username
 	p.Password = api.SecretParam(old.Password)
@@ -56,24 +54,6 @@ func (a *API) ruleFor(ctx context.Context, s *api.Server, r *roster, e *entry, i
 		p.Interval = cmp.Or(p.Interval, old.Interval.String())
 	}
 	return p, nil
-}
-
-// keepOtherLimit completes a range from an old rule, if p has only one of its ends.
-func keepOtherLimit(p *monitorpart.ProbeParams, old monitor.StoredProbe) {
-	text := func(limit *float64) string {
-		if limit == nil {
-			return ""
-		}
-		return strconv.FormatFloat(*limit, 'g', -1, 64)
-	}
-	switch conditionIn(p) {
-	case "above":
-		p.Below = text(old.Below)
-		p.BelowAttribute = old.BelowAttribute
-	case "below":
-		p.Above = text(old.Above)
-		p.AboveAttribute = old.AboveAttribute
-	}
 }
 
 // rulesBeside returns the stored probes. If p is about a declared value, a device's rule on the undeclared value behind
@@ -151,7 +131,7 @@ func (a *API) coverValue(ctx context.Context, s *api.Server, p *monitorpart.Prob
 	if v.Entity() != nil && in.Value == v.Path { // a script gets the same name as before the value was declared
 		v.Name = reading.Quantity{Filter: v.Filter, Field: v.Path}.Name()
 	}
-	p.Name = fmt.Sprintf("%s: %s %s", cmp.Or(in.Filter, e.name), v.Name, conditionIn(p))
+	p.Name = fmt.Sprintf("%s: %s %s", cmp.Or(in.Filter, e.name), v.Name, rules.Condition(p))
 	p.Subscribe = cmp.Or(in.Filter, v.Filter)
 	if field := v.Quantity().Field; field != "" {
 		p.Field = []string{field}
@@ -194,57 +174,4 @@ func (a *API) valueForRule(shown []series.DeviceSeries, x *subject, in *watchIn)
 	}
 	return v, api.BadRequest("filter: the discovery message converts "+fault.Quote(v.Name)+", so a rule covers only this device",
 		"omit filter")
-}
-
-// conditionIn returns the conditionOf a new rule.
-func conditionIn(p *monitorpart.ProbeParams) string {
-	return conditionOf(p.Above+p.AboveAttribute != "", p.Below+p.BelowAttribute != "", p.Is != "")
-}
-
-// conditionOf names the kind of a rule's condition.
-func conditionOf(above, below, is bool) string {
-	switch {
-	case above && below:
-		return "out of range"
-	case above:
-		return "above"
-	case below:
-		return "below"
-	case is:
-		return "is"
-	}
-	return "not updated"
-}
-
-// ruleName returns the name under which p is stored. If a stored rule differs from p only in its limits, that is the
-// name of that rule. Otherwise it is p.Name, made valid and unique.
-func ruleName(p monitorpart.ProbeParams, stored map[string]monitor.StoredProbe) string {
-	const room = 90 // bytes; a name may have 100 characters
-	var same []string
-	for name, x := range stored {
-		sameDevice := x.Kind == p.Kind && x.Target == "" && x.Device == p.Device
-		sameValue := sameDevice && x.Subscribe == p.Subscribe && slices.Equal(x.Field, p.Field)
-		if slices.ContainsFunc(p.Field, reading.IsDeclared) { // the device may have been renamed
-			sameValue = slices.Equal(x.Field, p.Field)
-		}
-		condition := conditionOf(x.Above != nil || x.AboveAttribute != "", x.Below != nil || x.BelowAttribute != "", x.Is != "")
-		sameCondition := condition == conditionIn(&p) && hasSameDevices(x.FleetSettings, p.FleetParams)
-		if sameValue && sameCondition && (x.Is == p.Is || !slices.Contains(p.Field, probe.AnyField)) {
-			same = append(same, name)
-		}
-	}
-	if same != nil {
-		return slices.Min(same)
-	}
-	valid := strings.TrimSpace(strings.Map(func(r rune) rune {
-		if r == '*' || !unicode.IsPrint(r) {
-			return '_'
-		}
-		return r
-	}, phrase.Cut(p.Name, room)))
-	name := valid
-	for n := 2; stored[name].Name != ""; n++ {
-		name = fmt.Sprint(valid, " ", n)
-	}
-	return name
 }

@@ -15,9 +15,9 @@ import (
 // of the period, so all levels of the tree share one sorted list of their names.
 
 const (
-	// recordedFor is how long that list is used. It is below observedFor, so traffic supplies the topics that are newer.
+	// recordedFor is how long that list is used. It is below observedFor, so traffic supplies newer topics.
 	recordedFor = 20 * time.Second
-	// maxRecordedBytes limits the list, on a machine with enough memory. Each name costs nameOverhead besides its bytes.
+	// maxRecordedBytes limits the list, on a machine with enough memory. A name costs its bytes and nameOverhead.
 	maxRecordedBytes = 64 << 20
 	nameOverhead     = 40
 )

@@ -175,7 +175,7 @@ export const faultNotes = (answers, now) =>
  */
 export const forwardFaults = (all) =>
   all
-    .filter((it) => it.health)
+    .filter((it) => it.health || it.problem)
     .map((it) => ({
       title: forwardTrouble(it),
       probe: `forward ${it.name}`,

@@ -78,7 +78,7 @@ const hasTrouble = (it, now) =>
 
 /** @param {Forward[]} all @param {Date} now */
 function title(all, now) {
-  const troubled = all.filter((it) => it.health === 'blocked' || it.health === 'degraded')
+  const troubled = all.filter((it) => it.problem && it.health !== 'dead_letters')
   const more = troubled.length - 1
   if (more > 0)
     return `${forwardTrouble(troubled[0])}, and ${count(more)} more ${more === 1 ? 'has a problem' : 'have problems'}`

@@ -103,7 +103,7 @@ export default {
     const graphs = {
       name: 'graphs',
       kind: 'influxdb',
-      state: 'waiting',
+      state: 'waiting', health: 'blocked',
       destination: 'db:8086',
       problem: 'refused',
       backlog: 1,

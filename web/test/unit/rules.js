@@ -42,7 +42,7 @@ async function requests(type, usual_period) {
   return { sent: JSON.parse(JSON.stringify(sent)), offersSilence }
 }
 
-const limit = { device: 'd', value: 'T', role: [], attribute: [], above: '8', for: '300s', replace: false }
+const limit = { device: 'd', replace: false, value: 'T', role: [], attribute: [], above: '8', for: '300s' }
 
 export default {
   'rules with equal titles keep their names'() {
@@ -53,7 +53,7 @@ export default {
     equal(probeTitle('modem: apower above'), 'modem: apower above')
   },
   async 'a regular value also gets a rule on its absence, for three periods'() {
-    const absence = { device: 'd', value: 'T', role: [], attribute: [], silent: '900s', replace: false }
+    const absence = { device: 'd', replace: false, value: 'T', role: [], attribute: [], silent: '900s' }
     equal(await requests('user', 300), { sent: [limit, absence], offersSilence: true })
   },
   async 'an irregular value gets only the limit, and a Zigbee value is never "not updated"'() {
