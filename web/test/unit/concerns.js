@@ -103,7 +103,8 @@ export default {
     const graphs = {
       name: 'graphs',
       kind: 'influxdb',
-      state: 'waiting', health: 'blocked',
+      state: 'waiting',
+      health: 'blocked',
       destination: 'db:8086',
       problem: 'refused',
       backlog: 1,

@@ -142,6 +142,7 @@ export default {
     /** @param {string} retained @param {string} last */
     const shown = (retained, last) => {
       const answers = {
+        top: {},
         'retained t': { items: [{ payload: retained, size: retained.length }] },
         'chosen t': { items: [{ payload: last.slice(0, 1024), size: last.length }] },
       }
