@@ -149,7 +149,8 @@ func TestShortLeakRaisesAnAlert(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		h.publish("z/cellar", `{"water_leak":false}`)
 		text := h.expect(24*time.Second, "CRITICAL: cellar: Leak ")
-		if !strings.HasSuffix(text, " UTC\nsee: https://home.example/#/device?name=zigbee%3Acellar") || strings.Count(text, "\n") != 2 {
+		const end = " UTC\ncellar: water_leak has been true\nsee: https://home.example/#/device?name=zigbee%3Acellar"
+		if !strings.HasSuffix(text, end) || strings.Count(text, "\n") != 3 {
 			h.Errorf("got the text\n%s\nwant the value, the time and a link", text)
 		}
 		h.expect(6*time.Minute, "RESOLVED: cellar: water_leak is false, after 5s")
