@@ -18,11 +18,13 @@ import (
 // The response is expected on m.ResponseTopic. The default is a topic below response/CLIENT-ID/, or below the prefix
 // that the server suggests. Handlers whose filters match the topic get the response too. Request subscribes to the
 // topic, and leaves no subscription in a persistent session: it waits up to 250 ms to unsubscribe, even if ctx is done.
+// A subscription to exactly that topic stays only if this client has made it with Subscribe, because a server does not
+// tell what a resumed session has.
 //
 // If ctx is done before the request was sent, the request is withdrawn, and the error matches [ErrNotSent]. After any
 // other timeout, the request may have run. To keep it from running later, it expires on the server at the deadline of
-// ctx, unless m.HasExpiry is set. That interval is rounded down to whole seconds, and is at least two. MQTT still
-// requires a message that was sent into a broken connection to be sent again in the same session.
+// ctx, unless m.HasExpiry or m.Retain is set. That interval is rounded down to whole seconds, and is at least two. MQTT
+// still requires a message that was sent into a broken connection to be sent again in the same session.
 //
 // Before MQTT 5.0, a request does not expire on the server, and carries neither its response topic nor Correlation
 // Data. The default topic is then ResponseTopicV3(m.Topic), and requests that share a topic are sent one at a time. A
@@ -33,7 +35,7 @@ import (
 // uses a subtopic of ResponseTopicV3(m.Topic). If the chosen topic lacks a key, Request fails without sending.
 //
 // The response bypasses the messages waiting for handlers, so a handler may call Request. The response has at most QoS
-// 1, or QoS 0 if a handler is running when Request starts.
+// 1, or QoS 0 if a handler is running when Request starts, unless the program itself subscribes to the response topic.
 //
 // If another subscription with QoS 1 or 2 matches the response topic, the response needs space in the server's window,
 // which the messages waiting for a blocked handler may have filled. Request then returns ErrInboxFull: after a second
@@ -70,7 +72,7 @@ func (c *Client) Request(ctx context.Context, m *Message) (*Received, error) {
 	if err := c.subscribeToResponses(ctx, t, q); err != nil {
 		return nil, notSent(err)
 	}
-	if deadline, ok := ctx.Deadline(); ok && !ask.HasExpiry {
+	if deadline, ok := ctx.Deadline(); ok && !ask.HasExpiry && !ask.Retain {
 		ask.Expiry = qos.ExpiryWithin(time.Until(deadline))
 		ask.HasExpiry = true
 	}

@@ -76,6 +76,19 @@ func TestRequestExpiresWithItsDeadline(t *testing.T) {
 	}
 }
 
+func TestRetainedRequestDoesNotExpire(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, c, p := connectToFake(t, client.Options{}, packet.Connack{})
+		defer c.Close()
+		result := requestWithin(t, c, time.Second, client.Message{Topic: "setpoint", QoS: 1, Retain: true})
+		grantSubscribe(p)
+		if got, expires := expect[*packet.Publish](p).Expiry(); expires {
+			t.Errorf("got the expiry interval %d", got)
+		}
+		wantTimeout(t, <-result, false)
+	})
+}
+
 func TestUnsentRequestIsWithdrawn(t *testing.T) {
 	for _, v := range []packet.Version{packet.V311, packet.V5} {
 		synctest.Test(t, func(t *testing.T) {
