@@ -18,6 +18,9 @@ func (b *Broker) Reload(o Options) (applied, needRestart []string, err error) {
 		return nil, nil, fmt.Errorf("check options: %w", err)
 	}
 	old := b.options()
+	if privileged.OptionsOf(&o).Outcomes != privileged.OptionsOf(old).Outcomes {
+		needRestart = append(needRestart, "outcomes")
+	}
 	keepProgramOptions(old, &o)
 	o.setDefaults()
 	next := o.Listeners
