@@ -305,6 +305,28 @@ func TestWithdrawTracked(t *testing.T) {
 	})
 }
 
+func TestWithdrawARetainedCopyThatHasOutlastedItsOutcomes(t *testing.T) {
+	eachStore(t, func(t *testing.T, x *site) {
+		privileged.OptionsOf(&x.o).Outcomes = outcome.Limits{Keep: time.Minute}
+		x.start()
+		first := x.track(Message{Topic: "cmd/first", QoS: 1, Retain: true})
+		x.track(Message{Topic: "cmd/second", QoS: 1, Retain: true})
+		if err := x.nodes[0].Publish(t.Context(), Message{Topic: "state", Payload: []byte("1"), QoS: 1, Retain: true}); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(5 * time.Minute)
+		if left := queryOutcomes(t, x.nodes[0].Broker, outcome.Selection{}).Messages; left > 0 {
+			t.Fatalf("the ledger still has %d messages", left)
+		}
+		x.expectWithdrawal(outcome.Selection{ID: first}, false, outcome.Withdrawal{Retained: 1})
+		x.expectWithdrawal(outcome.Selection{Filter: "#"}, false, outcome.Withdrawal{Retained: 1})
+		p := x.connect(0, durable("pump"))
+		p.subscribe("#", 1)
+		expectTopic(p, "state")
+		p.quiet()
+	})
+}
+
 func TestWithdrawNamesRetainedCopies(t *testing.T) {
 	eachStore(t, func(t *testing.T, x *site) {
 		x.start()

@@ -29,11 +29,12 @@ func (b *Broker) withdrawTracked(ctx context.Context, s outcome.Selection, dryRu
 	if err := b.store.SyncLedger(ctx); err != nil {
 		return w, err
 	}
-	ids, retained := b.store.Ledger().Withdrawable(s)
+	retained := b.retainedCopies(s)
 	w.Retained = len(retained)
 	if !dryRun && len(retained) > 0 {
-		w.Retained, err = b.store.Unretain(ctx, b.retainedCopies(retained))
+		w.Retained, err = b.store.Unretain(ctx, retained)
 	}
+	ids := b.store.Ledger().Withdrawable(s)
 	if err != nil || len(ids) == 0 {
 		return w, err
 	}
@@ -49,12 +50,23 @@ func (b *Broker) withdrawTracked(ctx context.Context, s outcome.Selection, dryRu
 	return w, b.store.SyncLedger(ctx)
 }
 
-// retainedCopies returns those of the tracked messages that are retained.
-func (b *Broker) retainedCopies(heads []outcome.Head) (all []*packet.Publish) {
-	for _, h := range heads {
-		if m := b.store.RetainedMessage(h.Topic); store.TrackedID(m) == h.ID {
-			all = append(all, m)
+// retainedCopies returns the selected messages that are retained. They may have outlasted their outcomes, so the ledger
+// only narrows the search.
+func (b *Broker) retainedCopies(s outcome.Selection) (all []*packet.Publish) {
+	filter := s.Filter
+	isOne := s.ID != outcome.ID{}
+	if isOne {
+		for _, known := range b.store.Ledger().Summaries(s, outcome.ID{}, 1) {
+			filter = known.Topic
 		}
+	}
+	for cursor, more := b.store.Retained(filter), true; more; {
+		more = cursor.Next(retainedNodes, func(_ string, m *packet.Publish) bool {
+			if store.IsTracked(m) && (!isOne || store.TrackedID(m) == s.ID) {
+				all = append(all, m)
+			}
+			return true
+		})
 	}
 	return all
 }

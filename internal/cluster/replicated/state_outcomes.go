@@ -248,7 +248,7 @@ func (st *state) strayCopies() (count int) {
 			}
 		}
 	}
-	waiting, _ := st.ledger.Withdrawable(outcome.Selection{})
+	waiting := st.ledger.Withdrawable(outcome.Selection{})
 	for _, id := range waiting {
 		for _, row := range st.ledger.OpenRows(id) {
 			count += len(slices.DeleteFunc(row.Copies, func(c outcome.Copy) bool { return exists[c] }))

@@ -143,19 +143,16 @@ func (l *Ledger) Summaries(s Selection, before ID, limit int) (all []Summary) {
 	return all
 }
 
-// Withdrawable returns the selected messages that wait for a recipient, and those that are still retained.
-func (l *Ledger) Withdrawable(s Selection) (waiting []ID, retained []Head) {
+// Withdrawable returns the selected messages that wait for a recipient.
+func (l *Ledger) Withdrawable(s Selection) (waiting []ID) {
 	l.each(s, func(m *message) bool {
 		if m.counts[Waiting] > 0 {
 			waiting = append(waiting, m.ID)
 		}
-		if l.isRetained(m) {
-			retained = append(retained, m.Head)
-		}
 		return true
 	})
 	slices.Reverse(waiting)
-	return waiting, retained
+	return waiting
 }
 
 // OpenRow is a row with the copies that it waits for.

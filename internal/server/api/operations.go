@@ -61,7 +61,7 @@ func Operations() []Operation {
 		Op("tracked", get, "/outcomes/messages", Read,
 			"List tracked messages, newest first, with the number of recipients in each state.", trackedMessages),
 		Op("withdraw-tracked", del, "/outcomes/waiting", Operate,
-			"Remove tracked messages from all queues, and delete their retained copies. Messages that were already sent stay.",
+			"Remove tracked messages from all clients' queues, and delete their retained copies. Messages that were already sent stay.",
 			withdrawTracked).With(Slow | Strict),
 		Op("ends", get, "/ends", Read, "List recently refused and broken connections.", ends),
 		Op("rules", get, "/access/rules", Admin, "List the active ACL rules in evaluation order.", rules),

@@ -174,11 +174,14 @@ func withdrawTracked(ctx context.Context, s *Server, in *withdrawTrackedIn) (Wit
 	if in.ID == "" && in.Filter == "" {
 		return WithdrawnTracked{}, BadRequest("id or filter is missing", "the filter # selects all tracked messages")
 	}
-	_, selection, err := in.ledger(ctx, s)
+	selection, err := in.selection()
 	if err != nil {
 		return WithdrawnTracked{}, err
 	}
 	w, err := privileged.Of(s.o.Broker).WithdrawTracked(ctx, selection, in.DryRun)
+	if err == nil && w == (outcome.Withdrawal{}) {
+		_, _, err = in.ledger(ctx, s) // the ID may be unknown
+	}
 	return WithdrawnTracked{Count: w.Count, Underway: w.Underway, Uncertain: w.Uncertain, Retained: w.Retained, DryRun: in.DryRun}, err
 }
 
