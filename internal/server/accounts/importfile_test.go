@@ -61,13 +61,37 @@ func TestTextAroundATableIsNoUser(t *testing.T) {
 		"user,kind\nada,other\nbob,other\n2 devices,":                     "looks like a footer",
 		"user\nada\nbob\n2 devices":                                       "looks like a footer",
 		"user,kind\nada,other\nbob,other\n,\nChecked by the night shift,": "looks like a footer",
+		"Devices\n\nuser,kind\n":                                          "the file has no users",
 		"user\nada\nbob\n-----":                                           "looks like a footer",
+		"ada,\nbob,\nuser,kind\nzoe,other":                                "there is no user column",
+		"device,password\nada,hunter2\n\nuser,password\nzoe,secret":       "there is no user column",
+		"user,client_id\nKitchen lamp,k1\n,\nHall fan,h1":                 "",
+		"user\nKitchen lamp\n\nHall fan\nHall 1: pump\nzoe":               "",
+		"user,notes\nKitchen lamp,\"two\nlines\"\nHall fan":               "",
+		"user,kind\nada,other\nbob,other\n2 pumps,":                       "looks like a footer",
+		"user;kind\nada;other\nStand 01.05.2026;":                         "looks like a footer",
 		"user,password\nada,gr\ufffdn":                                    "damaged character",
 	} {
 		got, err := k.Import(t.Context(), Actor{}, []byte(text), ImportOptions{DryRun: true})
 		if (want == "" && (err != nil || got.Added < 2)) || !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%q: got %d users and %v, want %q", text, got.Added, err, want)
 		}
+	}
+}
+
+func TestNoUserIsTakenForATitleUnnoticed(t *testing.T) {
+	k := open(t, "")
+	const sorted = "boiler,\nuser,kind\nwasher,other\n"
+	got, err := k.Import(t.Context(), Actor{}, []byte(sorted), ImportOptions{})
+	if err != nil || got.Added == 0 || !strings.Contains(fmt.Sprint(got.Warnings), "line 1 was ignored") {
+		t.Fatalf("got %+v and %v, want a warning about line 1", got, err)
+	}
+	if _, err := k.Import(t.Context(), Actor{}, []byte("user\nboiler\n"), ImportOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	_, err = k.Import(t.Context(), Actor{}, []byte(sorted), ImportOptions{Prune: true})
+	if !strings.Contains(fmt.Sprint(err), "stands above the header") {
+		t.Errorf("got %v, want a refusal", err)
 	}
 }
 
