@@ -74,7 +74,7 @@ export default view({
           insecure: values.has('insecure'),
           ...(values.has('field') && { ...fleetParams(values), field: listIn(values, 'field') }),
         }),
-        split: splitRule,
+        split: (body) => splitRule(body, probes.items),
         passed: (run) => run.class === 'ok',
         result: (run) => [
           h('p.outcome', { role: 'status' }, outcome(run), h('code.name', name(run.target))),
@@ -99,17 +99,21 @@ export default view({
 })
 
 /**
- * A rule has one condition, so a time without updates beside a limit becomes a second rule.
+ * A rule has one condition, so a time without updates beside a limit becomes a second rule. If that is stored already,
+ * it keeps the settings that the form does not give it.
  *
  * @param {Record<string, any>} body
+ * @param {Probe[]} stored
  */
-function splitRule(body) {
+function splitRule(body, stored) {
   const limits = ['above', 'below', 'above_attribute', 'below_attribute', 'is']
   if (!body.silent || !limits.some((key) => body[key])) return [body]
   const absence = Object.entries(body).filter(([key]) => ![...limits, 'for', 'public'].includes(key))
+  const second = `${body.name}: not updated`
+  const earlier = stored.find((it) => it.probe === second)
   return [
     { ...body, silent: undefined },
-    { ...Object.fromEntries(absence), name: `${body.name}: not updated` },
+    { ...(earlier && editOf(earlier).values), ...Object.fromEntries(absence), name: second },
   ]
 }
 
