@@ -9,7 +9,7 @@ import "time"
 // This file has the rules, as pure functions of Options.AckWait. await.go applies them.
 
 // patience is how many times Options.AckWait a group of patient publishers gathers longer than others.
-const patience = 5
+const patience = 4
 
 // isDense reports whether a message follows the one before so closely that more are likely to join it in time.
 func isDense(gap, ackWait time.Duration, patient bool) bool {

@@ -17,8 +17,8 @@ func TestIsDense(t *testing.T) {
 	}{
 		{999 * time.Microsecond, false, true},
 		{time.Millisecond, false, false},
-		{2499 * time.Microsecond, true, true},
-		{2500 * time.Microsecond, true, false},
+		{1999 * time.Microsecond, true, true},
+		{2 * time.Millisecond, true, false},
 	} {
 		if got := isDense(x.gap, time.Millisecond, x.patient); got != x.want {
 			t.Errorf("%+v: got %t", x, got)
@@ -32,7 +32,7 @@ func TestExtraWait(t *testing.T) {
 		gathers, hurried bool
 		want             time.Duration
 	}{
-		{"a fleet", true, false, 5 * time.Millisecond},
+		{"a fleet", true, false, 4 * time.Millisecond},
 		{"a fleet and a client that waits", true, true, 0},
 		{"a patient message that waits for its subscribers", false, false, 0},
 		{"any other message that does", false, true, 0},
