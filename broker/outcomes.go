@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"sync/atomic"
@@ -25,19 +24,14 @@ type outcomeState struct {
 
 // outcomeLimits returns the limits of the ledger.
 func (o *Options) outcomeLimits() outcome.Limits {
-	l := privileged.OptionsOf(o).Outcomes
-	l.Keep = cmp.Or(l.Keep, outcome.DefaultKeep)
-	l.MaxSize = o.fit(cmp.Or(l.MaxSize, outcome.DefaultMaxSize), outcome.DefaultMaxSize)
+	l := privileged.OptionsOf(o).Outcomes.WithDefaults()
+	l.MaxSize = o.fit(l.MaxSize, outcome.DefaultMaxSize)
 	return l
 }
 
 func (p forProgram) Outcomes(ctx context.Context) (*outcome.Ledger, error) {
 	err := p.b.whileOpen(ctx, p.b.store.SyncLedger)
 	return p.b.store.Ledger(), err
-}
-
-func (p forProgram) OutcomeUsage() (outcome.Usage, outcome.Limits) {
-	return p.b.store.Ledger().Usage(), p.b.options().outcomeLimits()
 }
 
 func (b *Broker) wakeOutcomes() { wake(b.outcomes.ready) }

@@ -18,7 +18,7 @@ func (b *Broker) Reload(o Options) (applied, needRestart []string, err error) {
 		return nil, nil, fmt.Errorf("check options: %w", err)
 	}
 	old := b.options()
-	if privileged.OptionsOf(&o).Outcomes != privileged.OptionsOf(old).Outcomes {
+	if privileged.OptionsOf(&o).Outcomes.WithDefaults() != privileged.OptionsOf(old).Outcomes.WithDefaults() {
 		needRestart = append(needRestart, "outcomes")
 	}
 	keepProgramOptions(old, &o)

@@ -31,7 +31,8 @@ func TestHistorySaysWhatItsSizeLimitDeleted(t *testing.T) {
 		check := func() {
 			for i := range s.nodes {
 				n := s.at(i)
-				n.shows("forwards", nil, `but history.keep is 30 days","hint":"raise or remove history.max_size`)
+				n.shows("forwards", nil, `but history.keep is 30 days"`)
+				n.shows("forwards", nil, `"hint":"raise or remove history.max_size`)
 				for _, operation := range []string{"messages", "message-topics", "message-numbers"} {
 					n.shows(operation, values{"filter": "noise"}, "(size limit)")
 				}

@@ -1,6 +1,7 @@
 package outcome
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -19,6 +20,11 @@ const (
 	DefaultKeep    = 7 * 24 * time.Hour
 	DefaultMaxSize = 64 << 20
 )
+
+// WithDefaults returns the limits with a default for each field that is 0.
+func (l Limits) WithDefaults() Limits {
+	return Limits{Keep: cmp.Or(l.Keep, DefaultKeep), MaxSize: cmp.Or(l.MaxSize, DefaultMaxSize)}
+}
 
 // The memory of a head and of a row, apart from their texts. They decide which messages a cluster refuses, so a change
 // needs a new cluster format.

@@ -31,9 +31,6 @@ type Operator interface {
 	// be changed or kept.
 	Outcomes(ctx context.Context) (*outcome.Ledger, error)
 
-	// OutcomeUsage returns how full the ledger is, and its limits.
-	OutcomeUsage() (outcome.Usage, outcome.Limits)
-
 	// WithdrawTracked deletes the retained copies of the selected messages, and drops them from all queues. When it
 	// returns without an error, the change is durable. A dry run only counts.
 	WithdrawTracked(ctx context.Context, s outcome.Selection, dryRun bool) (outcome.Withdrawal, error)
