@@ -92,8 +92,11 @@ func TestPatience(t *testing.T) {
 		for _, at := range x.requests {
 			c = c.after(at)
 		}
-		if got := c.isPatient(x.next); got != x.want {
+		if got := c.isPatient(x.next, time.Millisecond); got != x.want {
 			t.Errorf("%s: patient is %t, want %t", x.name, got, x.want)
+		}
+		if c.isPatient(x.next, 2*time.Millisecond) {
+			t.Errorf("%s: patient in spite of a long moderation delay", x.name)
 		}
 	}
 }
