@@ -24,8 +24,11 @@ var intendedDifferences = []difference{
 	},
 }
 
-// newSetting is a change that needs no reason, like a new field.
-const newSetting = "broker config: […] was nothing, is a row"
+// These changes need no reason, like a new field.
+const (
+	newSetting = "broker config: […] was nothing, is a row"
+	newLimit   = "broker limits: […] was nothing, is a row"
+)
 
 // findIntended returns the pattern of intendedDifferences that matches a change.
 func findIntended(change string) (pattern string, ok bool) {

@@ -95,7 +95,7 @@ func (c comparison) check(s *scene, act, question string) error {
 		change = strings.TrimSuffix(question, " --json") + ": " + change
 		if pattern, ok := findIntended(change); ok {
 			c.occurred[pattern] = true
-		} else if !matchesChange(newSetting, change) {
+		} else if !matchesChange(newSetting, change) && !matchesChange(newLimit, change) {
 			unintended = append(unintended, errors.New(change))
 		}
 	}
