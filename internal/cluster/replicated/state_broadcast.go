@@ -152,9 +152,11 @@ func (st *state) giveBroadcast(s *session, b *broadcast, found *route.Result[*su
 	if len(copies) > 0 {
 		st.keepPromise(s, m)
 	}
+	if slices.ContainsFunc(copies, func(c messageCopy) bool { return !c.queued }) {
+		st.missOffline(s, m) // first, as without a broadcast: the last copy decides the outcome
+	}
 	for _, c := range copies {
 		if !c.queued {
-			st.missOffline(s, m)
 			continue
 		}
 		st.openCopy(s, m)
