@@ -150,8 +150,10 @@ func TestManyRetained(t *testing.T) {
 			wg.Wait()
 			for s.send(&packet.Pingreq{}); s.next().Type() != packet.PINGRESP; { // until the last acknowledgements are handled
 			}
-			if n := r.Stats().Dropped; len(n) != 0 {
-				t.Fatalf("dropped: %v, want none", n)
+			dropped := r.Stats().Dropped
+			delete(dropped, DropRejected.String()) // by the error codes above
+			if len(dropped) != 0 {
+				t.Fatalf("dropped: %v, want none", dropped)
 			}
 			live.c.Close()
 			s.c.Close()
