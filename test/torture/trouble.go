@@ -34,7 +34,8 @@ const (
 // The configuration of the broker, and one that would drop messages if any of it took effect.
 const (
 	goodConfig  = "queue:\n  max_messages: 0\n  max_bytes: 0\n" + trackConfig
-	trackConfig = "messages:\n  - {topics: ['" + commandTopics + "'], track: true}\noutcomes:\n  max_size: 1GiB\n"
+	trackConfig = "messages:\n  - {topics: ['" + commandTopics + "'], track: true}\noutcomes:\n  max_size: 1GiB\n" +
+		"  keep: 8760h\n" // the clock jumps by more than the default
 	faultConfig = "queue:\n  max_messages: 1\n  max_bytes: 100\n  policy: drop_new\nlimits:\n  max_conections: 1\n"
 )
 
