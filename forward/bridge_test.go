@@ -180,7 +180,7 @@ func TestBridgeRefusesBadOptions(t *testing.T) {
 	} {
 		o := forward.BridgeOptions{URLs: []string{"mqtt://127.0.0.1:1"}, Out: []forward.Rule{{Local: "a/#"}}}
 		change(&o)
-		if _, err := forward.OpenBridge(t.Context(), b, "up", o); err == nil || !strings.Contains(err.Error(), want) {
+		if err := forward.RunBridge(t.Context(), b, "up", o); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}
 	}

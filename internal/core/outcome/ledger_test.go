@@ -314,11 +314,13 @@ func TestInvariants(t *testing.T) {
 			"settle session": func(t *rapid.T) { b.SettleSession(1, overflowed) },
 			"release":        func(t *rapid.T) { b.Release(id(t), client.Draw(t, "client")) },
 			"move": func(t *rapid.T) {
-				for _, r := range b.OpenRows(id(t)) {
-					if !b.Query(Query{Selection: Selection{ID: r.ID}}).Incomplete { // a pruned row can come back with a move
-						b.Move(r.ID, Holder{r.Client, r.Copies[0]}, Holder{client.Draw(t, "client"), newCopy(t)}, false)
-					}
+				open := b.OpenRows(id(t))
+				if len(open) == 0 {
 					return
+				}
+				r := open[0]
+				if !b.Query(Query{Selection: Selection{ID: r.ID}}).Incomplete { // a pruned row can come back with a move
+					b.Move(r.ID, Holder{r.Client, r.Copies[0]}, Holder{client.Draw(t, "client"), newCopy(t)}, false)
 				}
 			},
 			"publish": func(*rapid.T) { b.publishAll() },
