@@ -48,7 +48,7 @@ func rrCommand(p Process) *cobra.Command {
 			"With MQTT 5 the request contains a response topic and correlation data. With MQTT 3.1.1 the response is expected on the\n" +
 			"request topic followed by /response, or on the -e topic.\n" +
 			"On the -e topic, a message without correlation data also counts as a response, unless it is retained.\n" +
-			"With MQTT 5, the request expires with the -W timeout, and with -q 1 it fails at once if nobody subscribes.\n" +
+			"With MQTT 5, the request expires with the -W timeout, and with -q 1 it fails at once without a subscriber.\n" +
 			"Exit code 27: a response did not arrive within the -W timeout, but the request may have run. Exit code 4: it was not sent.",
 		Example: "  myelin rr -t calc/add -m '1 2'\n" +
 			"  myelin rr -t calc/add -l < sums.txt\n" +
