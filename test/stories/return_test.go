@@ -52,5 +52,6 @@ func storyOfReturn(topics int, end string) story {
 	for i := range viewers {
 		s = append(s, fmt.Sprint("viewer", i, " drop"))
 	}
-	return append(s, "return", "wait 1", "sensor connect")
+	// The broker may be busy until it has disconnected the viewers. It then measures its memory only every two seconds.
+	return append(s, "return", "wait 5", "sensor connect")
 }
