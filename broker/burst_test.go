@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/core/store/disk/limitfs"
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/limitfs"
 	"github.com/myelin-mqtt/myelin/test/need"
 )
 

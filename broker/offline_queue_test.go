@@ -9,8 +9,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/internal/core/privileged"
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
-	"github.com/myelin-mqtt/myelin/internal/core/store/disk/limitfs"
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/limitfs"
 	"github.com/myelin-mqtt/myelin/test/need"
 )
 

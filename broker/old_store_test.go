@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
-	"github.com/myelin-mqtt/myelin/internal/core/store/storetest"
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/storetest"
 )
 
 // TestOldStore opens a data directory of an earlier release, and one that was restored from its dump. Clients must get

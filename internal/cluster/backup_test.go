@@ -13,9 +13,9 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/privileged"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
-	"github.com/myelin-mqtt/myelin/internal/core/store/storetest"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/test/simulated"
+	"github.com/myelin-mqtt/myelin/test/storetest"
 )
 
 // freeSpace is a file system on which each folder that exists has so many bytes left.

@@ -131,7 +131,7 @@ var globalState = map[string]string{
 	"internal/core/transport/sys_linux_race.go": "descriptors belong to the process, and so does the check of " +
 		"who owns each; built for tests only",
 	"internal/core/store/disk/lock_unix.go": "locks of files belong to the process, which must not take one twice",
-	"internal/core/store/storetest/run.go":  "tokens that no two calls of one process share; imported by tests only",
+	"test/storetest/run.go":                 "tokens that no two calls of one process share; imported by tests only",
 	"test/program/program.go":               "the tests of a package share one build",
 }
 

@@ -51,6 +51,5 @@
 //
 // The namespaces keep the machine's name and addresses out of the certificates. The variable includes the long forms.
 //
-// The data of 1b3d19d are beside the packages that read them: internal/core/store/storetest, internal/monitor and
-// client.
+// The data of 1b3d19d are beside the packages that read them: test/storetest, internal/monitor and client.
 package released

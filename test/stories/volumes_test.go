@@ -9,7 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/myelin-mqtt/myelin/internal/core/store/disk/limitfs"
+	"github.com/myelin-mqtt/myelin/test/limitfs"
 )
 
 // volume is the disk of a node.

@@ -14,9 +14,9 @@ import (
 
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
-	"github.com/myelin-mqtt/myelin/internal/core/store/storetest"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/test/simulated"
+	"github.com/myelin-mqtt/myelin/test/storetest"
 )
 
 func TestContractOnThreeNodes(t *testing.T) {

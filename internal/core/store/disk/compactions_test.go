@@ -7,7 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/myelin-mqtt/myelin/internal/core/store/disk/limitfs"
+	"github.com/myelin-mqtt/myelin/test/limitfs"
 )
 
 func TestFitCompactions(t *testing.T) {

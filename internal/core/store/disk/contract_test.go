@@ -13,8 +13,8 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/core/outcome"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
-	"github.com/myelin-mqtt/myelin/internal/core/store/storetest"
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/storetest"
 )
 
 // after opens a copy of the disk as after a crash, without unsynced data, and returns its sessions.

@@ -16,8 +16,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/ids"
 	"github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
-	"github.com/myelin-mqtt/myelin/internal/core/store/storetest"
 	"github.com/myelin-mqtt/myelin/test/need"
+	"github.com/myelin-mqtt/myelin/test/storetest"
 	"github.com/myelin-mqtt/myelin/test/wait"
 )
 

@@ -15,8 +15,8 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/core/outcome"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
-	"github.com/myelin-mqtt/myelin/internal/core/store/storetest"
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/storetest"
 )
 
 func commandID(number int) outcome.ID { return outcome.NewID(time.Unix(0, 0), uint64(number)) }

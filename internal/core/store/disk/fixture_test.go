@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/myelin-mqtt/myelin/internal/core/store"
-	"github.com/myelin-mqtt/myelin/internal/core/store/storetest"
+	"github.com/myelin-mqtt/myelin/test/storetest"
 )
 
 // dumped returns the contents of a store as JSON lines.

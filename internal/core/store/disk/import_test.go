@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/myelin-mqtt/myelin/internal/core/store"
-	"github.com/myelin-mqtt/myelin/internal/core/store/storetest"
+	"github.com/myelin-mqtt/myelin/test/storetest"
 )
 
 // newcomer yields a session with three messages, and two retained messages.

@@ -13,7 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/myelin-mqtt/myelin/internal/core/store"
-	"github.com/myelin-mqtt/myelin/internal/core/store/disk/limitfs"
+	"github.com/myelin-mqtt/myelin/test/limitfs"
 	"github.com/myelin-mqtt/myelin/test/wait"
 )
 

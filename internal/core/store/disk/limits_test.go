@@ -8,8 +8,8 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
-	"github.com/myelin-mqtt/myelin/internal/core/store/storetest"
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/storetest"
 )
 
 // TestPushedOutAtOnce publishes to several sessions while all queues together are full, so that the message pushes

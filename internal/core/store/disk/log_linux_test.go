@@ -8,9 +8,9 @@ import (
 	"testing"
 
 	"github.com/myelin-mqtt/myelin/internal/core/store"
-	"github.com/myelin-mqtt/myelin/internal/core/store/disk/limitfs"
-	"github.com/myelin-mqtt/myelin/internal/core/store/storetest"
+	"github.com/myelin-mqtt/myelin/test/limitfs"
 	"github.com/myelin-mqtt/myelin/test/need"
+	"github.com/myelin-mqtt/myelin/test/storetest"
 )
 
 // TestLogTail checks that the preallocated log can be read after a crash, and that a torn record does not affect

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/myelin-mqtt/myelin/internal/core/store/storetest"
+	"github.com/myelin-mqtt/myelin/test/storetest"
 )
 
 // Root locks the directories of other users, who can replace the lock file by a link.

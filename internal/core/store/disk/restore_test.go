@@ -14,7 +14,7 @@ import (
 	"testing/iotest"
 	"unicode/utf16"
 
-	"github.com/myelin-mqtt/myelin/internal/core/store/storetest"
+	"github.com/myelin-mqtt/myelin/test/storetest"
 	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
