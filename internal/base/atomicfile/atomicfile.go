@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"strings"
 	"syscall"
 
 	"github.com/myelin-mqtt/myelin/internal/base/intact"
@@ -48,6 +49,19 @@ func Replace(name string, write func(*os.File) error) error {
 	err = SyncDir(dir)
 	intact.Renew(name)
 	return err
+}
+
+// RemoveLeftovers removes the temporary copies of the named file that a crash during Replace has left. Call it only
+// while nothing replaces the file. It reports no errors, because a copy only takes space.
+func RemoveLeftovers(name string) {
+	dir := filepath.Dir(name)
+	entries, _ := os.ReadDir(dir)
+	for _, e := range entries {
+		number, isCopy := strings.CutPrefix(e.Name(), "."+filepath.Base(name)+".")
+		if isCopy && number != "" && strings.Trim(number, "0123456789") == "" {
+			_ = os.Remove(filepath.Join(dir, e.Name()))
+		}
+	}
 }
 
 // SyncDir flushes a directory's entries to disk. It does nothing where directories cannot be synced.

@@ -2,17 +2,14 @@ package journal
 
 import (
 	"bytes"
-	"cmp"
+	"context"
 	"encoding/json"
-	"errors"
 	"io"
-	"io/fs"
 	"os"
 	"slices"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/base/atomicfile"
-	"github.com/myelin-mqtt/myelin/internal/base/readable"
+	"github.com/myelin-mqtt/myelin/internal/base/statefile"
 )
 
 // The file has a record on each line, and the last line of an owner counts. Changed records are appended, and the file
@@ -27,58 +24,36 @@ const (
 
 // file is the state of the journal's file. Only the goroutine of Journal.Run uses it.
 type file struct {
-	name    string // "": there is no data directory
+	statefile.File // has no name if there is no data directory
+
 	size    int
 	needed  int // bytes that were not outdated when the file was last read or rewritten
 	written time.Time
-	failing bool
-}
-
-// load reads the file. The caller holds j.mu.
-func (j *Journal) load() error {
-	f, err := os.Open(j.file.name)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	} else if err != nil {
-		return err
-	}
-	defer f.Close() //nolint:errcheck // it was only read
-	return j.read(f)
 }
 
 // read stores the records of a file, and skips damaged lines. The caller holds j.mu.
-func (j *Journal) read(from io.Reader) (damage error) {
-	for next := readable.Lines(from, maxLine); ; {
-		line, err := next()
-		if err != nil {
-			j.file.needed = min(j.file.size, j.known.size+j.strangers.size)
-			if errors.Is(err, io.EOF) {
-				return damage
-			}
-			j.outdated = true
-			return err
+func (j *Journal) read(from io.Reader) error {
+	size, err := statefile.Decode(context.Background(), from, maxLine, func(r *record) bool {
+		if len(r.Entries) == 0 || len(r.Entries) > maxEntries {
+			return false
 		}
-		j.file.size += len(line) + 1
-		r := new(record)
-		switch {
-		case len(line) == 0: // between two writes
-		case json.Unmarshal(line, r) != nil || len(r.Entries) == 0 || len(r.Entries) > maxEntries:
-			damage = errors.New("some lines are damaged and were skipped")
-			j.outdated = true
-		default:
-			j.tableOf(r.owner).put(r)
-		}
-	}
+		j.tableOf(r.owner).put(r)
+		return true
+	})
+	j.file.size = size.Bytes
+	j.file.needed = min(size.Bytes, j.known.size+j.strangers.size)
+	j.outdated = j.outdated || err != nil
+	return err
 }
 
 // save writes changed records, if the pause is over. If final is set, it writes all of them at once.
 func (j *Journal) save(now time.Time, final bool) {
 	f := &j.file
-	if f.name == "" || (!final && now.Sub(f.written) < savePause) {
+	if f.Name == "" || (!final && now.Sub(f.written) < savePause) {
 		return
 	}
 	j.mu.Lock()
-	whole := !f.failing && (f.size > 2*f.needed+spareBytes || (j.outdated && (final || f.size <= saveBytes)))
+	whole := !f.Failed() && (f.size > 2*f.needed+spareBytes || (j.outdated && (final || f.size <= saveBytes)))
 	text, saved := j.encode(whole, whole || final)
 	j.outdated = j.outdated && !whole
 	j.mu.Unlock()
@@ -87,10 +62,7 @@ func (j *Journal) save(now time.Time, final bool) {
 	}
 	f.written = now
 	err := f.write(text, whole)
-	if err != nil && !f.failing {
-		j.o.Log.Warn("cannot store the activity of devices; trying again later", "file", f.name, "err", err)
-	}
-	f.failing = err != nil
+	f.Report(err)
 	if err != nil {
 		j.mu.Lock()
 		defer j.mu.Unlock()
@@ -131,18 +103,16 @@ func (f *file) write(text []byte, replace bool) error {
 		_, err := to.Write(text)
 		return err
 	}
-	if replace {
-		if err := atomicfile.Replace(f.name, write); err != nil {
-			return err
-		}
-		f.size = len(text)
-		f.needed = len(text)
-		return nil
+	if !replace {
+		return f.Append(func(to *os.File) error {
+			f.size += len(text)
+			return write(to)
+		})
 	}
-	to, err := os.OpenFile(f.name, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
-	if err != nil {
+	if err := f.Replace(write); err != nil {
 		return err
 	}
-	f.size += len(text)
-	return cmp.Or(write(to), to.Sync(), to.Close())
+	f.size = len(text)
+	f.needed = len(text)
+	return nil
 }

@@ -59,8 +59,10 @@ func newJournal(o Options) *Journal {
 	j := &Journal{o: o, known: newTable(o.Memory), strangers: newTable(o.Memory / strangersPart)}
 	j.inbox.limit = o.Memory / 2
 	j.inbox.crowded = make(chan struct{}, 1)
+	j.file.Holds = "the activity of devices"
+	j.file.Log = o.Log
 	if o.Dir != "" {
-		j.file.name = filepath.Join(o.Dir, fileName)
+		j.file.Name = filepath.Join(o.Dir, fileName)
 	}
 	return j
 }
@@ -162,8 +164,8 @@ func (j *Journal) isGone(r *record, e *Entry, now time.Time) bool {
 // run reads the file, and then keeps it up to date until ctx ends. The caller has locked mu, and run unlocks it.
 func (j *Journal) run(ctx context.Context) {
 	const step, pruneStep = 5 * time.Second, time.Hour
-	if err := j.load(); err != nil {
-		j.o.Log.Warn("cannot read the activity of devices", "file", j.file.name, "err", err)
+	if err := j.file.Load(j.read); err != nil {
+		j.o.Log.Warn("cannot read the activity of devices", "file", j.file.Name, "err", err)
 	}
 	j.mu.Unlock()
 	steps := time.NewTicker(step)

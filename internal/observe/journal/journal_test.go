@@ -35,7 +35,7 @@ func (f *fleet) IsRemoved(user string, _ uint64, _ string, _ time.Time) bool {
 // open returns a journal without its goroutine, so that a test decides when it saves.
 func open(t testing.TB, dir string, memory int) *Journal {
 	j := newJournal(Options{Directory: new(fleet), Dir: dir, Memory: memory, Log: slog.New(slog.DiscardHandler)})
-	if err := j.load(); err != nil {
+	if err := j.file.Load(j.read); err != nil {
 		t.Fatal(err)
 	}
 	return j
@@ -205,6 +205,18 @@ func TestRemovedDevicesLeaveTheFile(t *testing.T) {
 	j.update(time.Now().Add(savePause), false)
 	if text := saved(t, dir); bytes.Contains(text, []byte("sensor1")) || !bytes.Contains(text, []byte("sensor2")) {
 		t.Errorf("got %s, want only sensor2", text)
+	}
+}
+
+func TestALoadRemovesTheCopyThatACrashHasLeft(t *testing.T) {
+	dir := t.TempDir()
+	left := filepath.Join(dir, "."+fileName+".123")
+	if err := os.WriteFile(left, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	open(t, dir, 1<<20)
+	if _, err := os.Stat(left); err == nil {
+		t.Error("the copy is still there")
 	}
 }
 

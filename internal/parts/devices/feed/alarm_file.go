@@ -10,7 +10,7 @@ import (
 
 // alarmFile stores the standing alarms and their ends, one in a line. The history may lack their messages after a
 // restart, because they are old or came on a full disk.
-type alarmFile struct{ lineFile[current.Memo] }
+type alarmFile struct{ *lineFile[current.Memo] }
 
 // After a burst of writes, the file is written at most once in alarmRest, so that a detector that flutters wears no SD
 // card.
@@ -20,9 +20,9 @@ const (
 )
 
 func (f *alarmFile) memos() (all []current.Memo) {
-	f.load(context.Background(), func(m current.Memo) bool {
+	f.load(context.Background(), func(m *current.Memo) bool {
 		if m.Topic != "" {
-			all = append(all, m)
+			all = append(all, *m)
 		}
 		return m.Topic != ""
 	})
@@ -33,14 +33,14 @@ func (f *alarmFile) memos() (all []current.Memo) {
 func (f *alarmFile) keep(ctx context.Context, table *current.Table) {
 	var paidUntil time.Time // each write moves it by alarmRest
 	for saved := uint64(0); ; {
-		if !f.failed {
+		if !f.Failed() {
 			select {
 			case <-ctx.Done():
 			case <-table.Changed():
 			}
 		}
 		isLast := ctx.Err() != nil
-		if revision := table.Revision(); revision != saved || f.failed {
+		if revision := table.Revision(); revision != saved || f.Failed() {
 			saved = revision
 			f.save(table.Memos())
 		}

@@ -37,13 +37,13 @@ func (d *declarations) load(file *lineFile[declarationLine]) (from int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.period = readPeriod{Began: time.Now().UnixMilli(), Lasting: true}
-	file.load(context.Background(), func(line declarationLine) bool {
+	file.load(context.Background(), func(line *declarationLine) bool {
 		if line.Period != nil {
 			d.period = *line.Period
 		} else if line.Declaration != nil {
 			d.registry.Restore(line.Declaration)
 		}
-		return line != declarationLine{}
+		return *line != declarationLine{}
 	})
 	d.saved = d.registry.Revision()
 	return d.period.Until + 1
@@ -128,7 +128,7 @@ func (d *declarations) keep(ctx context.Context, file *lineFile[declarationLine]
 			due = nil
 			rested = time.Now().Add(declarationRest)
 			d.save(file)
-			if !file.failed && d.feed.filled.Load() {
+			if !file.Failed() && d.feed.filled.Load() {
 				continue
 			}
 		case <-d.arrived:
@@ -145,7 +145,7 @@ func (d *declarations) keep(ctx context.Context, file *lineFile[declarationLine]
 
 func (d *declarations) save(file *lineFile[declarationLine]) {
 	d.mu.Lock()
-	isDue := file.failed || d.registry.Revision() != d.saved
+	isDue := file.Failed() || d.registry.Revision() != d.saved
 	if !isDue || !d.feed.filled.Load() {
 		d.mu.Unlock()
 		return

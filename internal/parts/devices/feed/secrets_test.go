@@ -64,11 +64,11 @@ func TestSavedSecretsAreRemoved(t *testing.T) {
 	withSavingFeed(t, func(s *savingFeed) {
 		s.send(keypadDeclaration, "keypad "+keypadReport, `gateway {"wifi_password":"739139","wrong_password":3}`, "door/pin_code 739139")
 		s.restart(func() { // as older versions have written it
-			content, err := os.ReadFile(s.file.name)
+			content, err := os.ReadFile(s.file.Name)
 			s.check(err)
 			content = []byte(strings.ReplaceAll(string(content), "***", "739139"))
 			content = fmt.Appendln(content, `{"filter":"sites/oslo/z2m/bridge/response/backup","entries":[{"f":"zip","v":"739139"}]}`)
-			s.check(os.WriteFile(s.file.name, content, 0o600))
+			s.check(os.WriteFile(s.file.Name, content, 0o600))
 		})
 		s.expect("action=disarm tamper=true wrong_password=3")
 		if s.fileHas("739139") {

@@ -19,7 +19,7 @@ import (
 
 // valueFile stores the table of values. Only the goroutine of Feed.maintain uses it.
 type valueFile struct {
-	lineFile[valueLine]
+	*lineFile[valueLine]
 	isExpected  bool      // false after an upgrade from 68741329, which saved no values
 	isLoaded    bool      // the table has the values of the file, so it may replace them
 	hasExcluded bool      // some of its values were not loaded
@@ -38,14 +38,14 @@ type valueLine struct {
 
 func newValueFile(data string, log *slog.Logger) valueFile {
 	name := filepath.Join(data, disk.HistoryDir, "values.jsonl")
-	return valueFile{lineFile: lineFile[valueLine]{name: name, holds: "values", log: log}}
+	return valueFile{lineFile: newLineFile[valueLine](name, "values", log)}
 }
 
 // discard deletes the file. Without a history, nothing would replace its values.
 func (file *valueFile) discard() {
 	file.isLoaded = false
 	file.saved = time.Time{}
-	if err := os.Remove(file.name); !errors.Is(err, fs.ErrNotExist) {
-		file.report(err)
+	if err := os.Remove(file.Name); !errors.Is(err, fs.ErrNotExist) {
+		file.Report(err)
 	}
 }

@@ -12,7 +12,7 @@ func (f *Feed) loadSigns() {
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
 	var saved time.Time
-	f.file.load(ctx, func(line valueLine) bool {
+	f.file.load(ctx, func(line *valueLine) bool {
 		switch {
 		case line.SavedAt != 0:
 			saved = time.UnixMilli(line.SavedAt)
@@ -33,7 +33,7 @@ func (f *Feed) loadValues(ctx context.Context) {
 	}
 	keeps := f.lastingValues()
 	isAbandoned := false
-	file.load(ctx, func(line valueLine) bool {
+	file.load(ctx, func(line *valueLine) bool {
 		if line.SavedAt != 0 {
 			file.saved = time.UnixMilli(line.SavedAt)
 			isAbandoned = wasAbandoned(file.saved, f.history.Begin(), time.UnixMilli(f.started))

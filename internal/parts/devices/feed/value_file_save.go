@@ -25,7 +25,7 @@ const (
 // history does not reach back to the file.
 func (f *Feed) saveValuesIfDue() {
 	file := &f.file
-	isOutdated := file.failed || file.hasExcluded || f.Removals() != file.removals || f.history.Begin().After(file.saved)
+	isOutdated := file.Failed() || file.hasExcluded || f.Removals() != file.removals || f.history.Begin().After(file.saved)
 	isDue := isOutdated || time.Since(file.saved).Abs() >= day
 	if isDue && !time.Now().Before(file.next) {
 		f.saveValues()
@@ -40,7 +40,7 @@ func (f *Feed) saveValues() {
 	now := time.Now()
 	file.next = now.Add(time.Hour)
 	if err := f.history.Prepare(f.Size()); err != nil {
-		file.report(err)
+		file.Report(err)
 		return
 	}
 	file.hasExcluded = false
@@ -61,7 +61,7 @@ func (f *Feed) saveValues() {
 			}
 		}
 	})
-	if info, err := os.Stat(file.name); err == nil && !file.failed {
+	if info, err := os.Stat(file.Name); err == nil && !file.Failed() {
 		file.saved = now.Round(0)
 		file.next = now.Add(day / valueBytesPerDay * time.Duration(min(info.Size()+writeOverhead, valueBytesPerDay)))
 	}

@@ -96,7 +96,7 @@ func (s *savingFeed) expect(want string) {
 }
 
 func (s *savingFeed) fileHas(text string) bool {
-	content, err := os.ReadFile(s.file.name)
+	content, err := os.ReadFile(s.file.Name)
 	s.check(err)
 	return strings.Contains(string(content), text)
 }
@@ -106,11 +106,11 @@ func TestValuesOutliveTheHistory(t *testing.T) {
 		s.send(doorDeclaration, "rf 100", "rf 200", "level 5")
 		time.Sleep(3 * time.Minute)
 		s.restart(func() { // the file is almost a day old
-			content, err := os.ReadFile(s.file.name)
+			content, err := os.ReadFile(s.file.Name)
 			s.check(err)
 			_, values, _ := strings.Cut(string(content), "\n")
 			saved := time.Now().Add(5*time.Minute - day).UnixMilli()
-			s.check(os.WriteFile(s.file.name, fmt.Appendf(nil, "{\"saved\":%d}\n%s", saved, values), 0o600))
+			s.check(os.WriteFile(s.file.Name, fmt.Appendf(nil, "{\"saved\":%d}\n%s", saved, values), 0o600))
 		})
 		s.expect("Door=on level=5 rf=200")
 		s.send("level 6")
@@ -155,9 +155,9 @@ func TestTroubleWithTheFileOfValues(t *testing.T) {
 	withSavingFeed(t, func(s *savingFeed) {
 		s.send("level 5")
 		s.restart(func() {
-			content, err := os.ReadFile(s.file.name)
+			content, err := os.ReadFile(s.file.Name)
 			s.check(err)
-			s.check(os.WriteFile(s.file.name, fmt.Appendf(nil, "\x00\x00\n%s{\"filter\":", content), 0o600))
+			s.check(os.WriteFile(s.file.Name, fmt.Appendf(nil, "\x00\x00\n%s{\"filter\":", content), 0o600))
 			s.free = 1 << 10
 		})
 		s.expect("level=5")
@@ -173,7 +173,7 @@ func TestARefillFindsADoorAmongOtherCodes(t *testing.T) {
 	withSavingFeed(t, func(s *savingFeed) {
 		s.send(doorDeclaration)
 		sent := s.send("rf 101", "rf 100", "rf 200", "rf 300")
-		s.restart(func() { s.check(os.Remove(s.file.name)) })
+		s.restart(func() { s.check(os.Remove(s.file.Name)) })
 		refill := s.Refill(s.Keeps)
 		for _, m := range slices.Backward(sent) {
 			refill.Add(m)
@@ -252,7 +252,7 @@ func TestTheLossOfTheFileOfValuesIsRemembered(t *testing.T) {
 	withSavingFeed(t, func(s *savingFeed) {
 		s.send(doorDeclaration, "rf 100")
 		time.Sleep(time.Minute)
-		s.restart(func() { s.check(os.Remove(s.file.name)) })
+		s.restart(func() { s.check(os.Remove(s.file.Name)) })
 		s.restart(func() {})
 		if x := s.Discovery(); len(x.Values) != 0 || !x.Index.Devices[0].IsOlderThan(x.LostUntil) {
 			s.t.Errorf("got %+v, want no values, and a device from before their loss", x)

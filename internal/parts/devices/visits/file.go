@@ -1,20 +1,16 @@
 package visits
 
 import (
-	"bufio"
-	"cmp"
-	"encoding/json"
-	"errors"
+	"context"
 	"io"
-	"io/fs"
 	"log/slog"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/base/atomicfile"
-	"github.com/myelin-mqtt/myelin/internal/base/readable"
+	"github.com/myelin-mqtt/myelin/internal/base/statefile"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
@@ -22,12 +18,11 @@ import (
 // of its lines are outdated. So a device that stays connected causes one write, and a device that keeps reconnecting
 // causes at most one per save.
 type visitFile struct {
-	name string // "": there is no data directory
-	log  *slog.Logger
+	statefile.File // has no name if there is no data directory
 
-	lines  int      // lines in the file
-	needed int      // lines that were not outdated when the file was last read
-	failed []*Visit // could not be written
+	lines     int      // lines in the file
+	needed    int      // lines that were not outdated when the file was last read
+	unwritten []*Visit // those of the last save, if it has failed
 }
 
 const (
@@ -35,12 +30,20 @@ const (
 	spareLines = 1000
 )
 
+func newVisitFile(dir string, log *slog.Logger) *visitFile {
+	f := &visitFile{File: statefile.File{Holds: "when devices were last seen", Log: log}}
+	if dir != "" {
+		f.Name = filepath.Join(dir, fileName)
+	}
+	return f
+}
+
 // load reads the file's visits into s. After a crash, the file may list connections that never ended. They get the
 // given start time of the broker as their end time.
 func (f *visitFile) load(s *Table, started time.Time) {
 	all, err := f.read()
 	if err != nil {
-		f.log.Warn("cannot read when devices were last seen", "file", f.name, "err", err, "hint", "restore the file, or remove it")
+		f.Log.Warn("cannot read when devices were last seen", "file", f.Name, "err", err, "hint", "restore the file, or remove it")
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -71,49 +74,36 @@ func (f *visitFile) load(s *Table, started time.Time) {
 // read returns the last visit of each key. It skips lines that are damaged.
 func (f *visitFile) read() (map[string]*Visit, error) {
 	all := map[string]*Visit{}
-	file, err := os.Open(f.name)
-	if errors.Is(err, fs.ErrNotExist) {
-		return all, nil
-	} else if err != nil {
-		return all, err
-	}
-	defer file.Close() //nolint:errcheck // it was only read
-	var damage error
-	f.lines = 0
-	for next := readable.Lines(file, maxLine); ; f.lines++ {
-		line, err := next()
-		v := new(Visit)
-		switch {
-		case err != nil && !errors.Is(err, io.EOF):
-			return all, err
-		case len(line) <= 1: // between two saves
-		case json.Unmarshal(line, v) != nil || v.Began == 0:
-			damage = errors.New("some lines are damaged and were skipped")
-		default:
-			all[v.key()] = v
-		}
-		if err != nil {
-			return all, damage
-		}
-	}
+	err := f.Load(func(from io.Reader) error {
+		size, err := statefile.Decode(context.Background(), from, maxLine, func(v *Visit) bool {
+			if v.Began != 0 {
+				all[v.key()] = v
+			}
+			return v.Began != 0
+		})
+		f.lines = size.Lines
+		return err
+	})
+	return all, err
 }
 
 // save writes what has changed. After an error, it tries the same visits again next time.
 func (f *visitFile) save(s *Table, now time.Time) {
 	some := s.takeUnsaved(now)
-	if f.name == "" || len(some)+len(f.failed) == 0 {
+	if f.Name == "" || len(some)+len(f.unwritten) == 0 {
 		return
 	}
-	if f.failed != nil {
-		some = latestOf(s, slices.Concat(f.failed, some), now)
+	if f.unwritten != nil {
+		some = latestOf(s, slices.Concat(f.unwritten, some), now)
 	}
-	err := f.add(some)
-	if err != nil && f.failed == nil {
-		f.log.Warn("cannot store when devices were last seen; trying again later", "file", f.name, "err", err)
-	}
-	f.failed = nil
+	err := f.Append(func(to *os.File) error {
+		f.lines += len(some)
+		return statefile.EncodeBatch(to, slices.Values(some))
+	})
+	f.Report(err)
+	f.unwritten = nil
 	if err != nil {
-		f.failed = some
+		f.unwritten = some
 	} else if f.lines > 2*f.needed+spareLines {
 		f.compact(s, now)
 	}
@@ -128,15 +118,6 @@ func latestOf(s *Table, some []*Visit, now time.Time) []*Visit {
 	return slices.Collect(maps.Values(s.worthKeeping(all, now)))
 }
 
-func (f *visitFile) add(some []*Visit) error {
-	file, err := os.OpenFile(f.name, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
-	if err != nil {
-		return err
-	}
-	f.lines += len(some)
-	return cmp.Or(writeVisits(file, some), file.Sync(), file.Close())
-}
-
 // compact removes the outdated lines. If that fails, the file stays as it is.
 func (f *visitFile) compact(s *Table, now time.Time) {
 	all, _ := f.read() // load has reported damage
@@ -148,22 +129,10 @@ func (f *visitFile) compact(s *Table, now time.Time) {
 	if f.lines <= f.needed+f.needed/2 {
 		return
 	}
-	err := atomicfile.Replace(f.name, func(to *os.File) error { return writeVisits(to, kept) })
+	err := f.Replace(func(to *os.File) error { return statefile.EncodeBatch(to, slices.Values(kept)) })
 	if err != nil {
-		f.log.Warn("cannot shorten the file that says when devices were last seen", "file", f.name, "err", err)
+		f.Log.Warn("cannot shorten the file that says when devices were last seen", "file", f.Name, "err", err)
 		return
 	}
 	f.lines = len(kept)
-}
-
-// writeVisits writes visits as lines of JSON. It starts with a newline, because a crash or a full disk may have left
-// the previous line incomplete.
-func writeVisits(to io.Writer, some []*Visit) error {
-	w := bufio.NewWriterSize(to, 64<<10)
-	_ = w.WriteByte('\n') // Flush returns the error
-	lines := json.NewEncoder(w)
-	for _, v := range some {
-		_ = lines.Encode(v) // likewise
-	}
-	return w.Flush()
 }

@@ -3,7 +3,6 @@ package visits
 import (
 	"context"
 	"log/slog"
-	"path/filepath"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
@@ -31,10 +30,7 @@ func Start(b *broker.Broker, users *identity.Table, gone *removed.List, dir stri
 	s.removed = gone
 	s.claims = privileged.Of(b).Claims()
 	s.loaded = make(chan struct{})
-	file := visitFile{log: log}
-	if dir != "" {
-		file.name = filepath.Join(dir, fileName)
-	}
+	file := newVisitFile(dir, log)
 	started := time.Now()
 	stopWatching := privileged.Of(b).WatchVisits(s.Note)
 	stopSaving := background.Start(context.Background(), func(ctx context.Context) {

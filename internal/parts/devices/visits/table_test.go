@@ -92,7 +92,7 @@ func TestTheOldestOfTooManyAreForgotten(t *testing.T) {
 }
 
 func newFile(t *testing.T) *visitFile {
-	return &visitFile{name: filepath.Join(t.TempDir(), fileName), log: slog.New(slog.DiscardHandler)}
+	return newVisitFile(t.TempDir(), slog.New(slog.DiscardHandler))
 }
 
 func (f *visitFile) restart(at time.Time) *Table {
@@ -108,8 +108,8 @@ func TestVisitsSurviveACrash(t *testing.T) {
 	s.connect("left", "", time.Hour, 10*time.Minute)
 	s.connect("connected", "", time.Hour, 0)
 	f.save(s, now)
-	text, _ := os.ReadFile(f.name)
-	if err := os.WriteFile(f.name, append(text, `{"c":"cut of`...), 0o600); err != nil {
+	text, _ := os.ReadFile(f.Name)
+	if err := os.WriteFile(f.Name, append(text, `{"c":"cut of`...), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	for _, start := range []time.Time{now, now.Add(time.Hour)} {
@@ -122,12 +122,24 @@ func TestVisitsSurviveACrash(t *testing.T) {
 	}
 }
 
+func TestALoadRemovesTheCopyThatACrashHasLeft(t *testing.T) {
+	f := newFile(t)
+	left := filepath.Join(filepath.Dir(f.Name), "."+fileName+".123")
+	if err := os.WriteFile(left, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	f.restart(time.Now())
+	if _, err := os.Stat(left); err == nil {
+		t.Error("the copy is still there")
+	}
+}
+
 func TestTheFileIsSparing(t *testing.T) {
 	f := newFile(t)
 	s := NewTable(nil, 10_000)
 	size := func() int {
 		f.save(s, time.Now())
-		text, _ := os.ReadFile(f.name)
+		text, _ := os.ReadFile(f.Name)
 		return len(text)
 	}
 	flap := func() {
@@ -154,11 +166,11 @@ func TestTheFileIsSparing(t *testing.T) {
 func TestAFailedSaveIsRepeated(t *testing.T) {
 	f := newFile(t)
 	s := NewTable(nil, 100)
-	name := f.name
-	f.name = filepath.Join(name, "no folder")
+	name := f.Name
+	f.Name = filepath.Join(name, "no folder")
 	s.connect("first", "", time.Hour, time.Hour)
 	f.save(s, time.Now())
-	f.name = name
+	f.Name = name
 	s.connect("second", "", time.Hour, time.Hour)
 	f.save(s, time.Now())
 	f.restart(time.Now()).expect(t, "first second")
