@@ -31,7 +31,7 @@ func runSCRAM(t *testing.T, g *Authenticator, who *broker.Client, again bool, us
 }
 
 func TestSCRAM(t *testing.T) {
-	v, err := scram.New([]byte("secret"), 4096)
+	v, err := scram.WithSalt([]byte("secret"), newSalt(saltBytes, nil), 4096)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -53,7 +53,7 @@ func TestSaltOfAnyLength(t *testing.T) {
 
 func TestNewHashes(t *testing.T) {
 	text, _ := hashFor(Argon2id, []byte("secret"), nil)
-	v, err := scram.New([]byte("secret"), 4096)
+	v, err := scram.WithSalt([]byte("secret"), newSalt(saltBytes, nil), 4096)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -33,7 +33,7 @@ func always(v Verifier) func(string) Verifier { return func(string) Verifier { r
 func same(_ int, m []byte) []byte { return m }
 
 func TestExchange(t *testing.T) {
-	v, err := New([]byte("pencil"), 4096)
+	v, err := WithSalt([]byte("pencil"), []byte("0123456789abcdef"), 4096)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -128,7 +128,7 @@ func TestServerRefusesFirstMessages(t *testing.T) {
 }
 
 func TestParse(t *testing.T) {
-	v, err := New([]byte("x"), 4096)
+	v, err := WithSalt([]byte("x"), []byte("0123456789abcdef"), 4096)
 	if err != nil {
 		t.Fatal(err)
 	}

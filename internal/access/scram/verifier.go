@@ -2,7 +2,6 @@ package scram
 
 import (
 	"crypto/hmac"
-	"crypto/rand"
 	"crypto/sha256"
 	"crypto/subtle"
 	"encoding/base64"
@@ -22,20 +21,13 @@ type Verifier struct {
 	StoredKey, ServerKey []byte // 32 bytes each
 }
 
-// DefaultIterations is the default number of iterations for New.
+// DefaultIterations is the number of iterations for a new verifier.
 const DefaultIterations = 32768
 
 const (
-	saltBytes = 16      // size of a new salt
+	saltBytes = 16      // size of a made-up salt
 	maxSalt   = 1 << 10 // maximum size of a salt in bytes
 )
-
-// New derives a verifier from a password with a random salt.
-func New(password []byte, iterations int) (Verifier, error) {
-	salt := make([]byte, saltBytes)
-	_, _ = rand.Read(salt) // never fails
-	return WithSalt(password, salt, iterations)
-}
 
 // WithSalt derives a verifier from a password and the given salt.
 func WithSalt(password, salt []byte, iterations int) (Verifier, error) {
