@@ -7,13 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
 	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/internal/server/part"
@@ -279,27 +279,16 @@ func largestQueues(ctx context.Context, dir string, limit int, sort string) (q a
 	if err != nil {
 		return q, false, storeHint(err, dir)
 	}
-	by := func(a, b api.Holder) int {
-		most := cmp.Compare(b.Bytes, a.Bytes)
-		if sort == "messages" {
-			most = cmp.Compare(b.Messages, a.Messages)
-		}
-		return cmp.Or(most, cmp.Compare(a.ClientID, b.ClientID))
+	order := snapshot.ByBytes
+	if sort == "messages" {
+		order = snapshot.ByMessages
 	}
-	q.Top = []api.Holder{}
-	err = v.Holders(ctx, func(h disk.Holder) {
-		if h.Messages == 0 {
-			return
-		}
-		q.Holders++
-		q.Messages += h.Messages
-		q.Bytes += h.Bytes
-		x := api.Holder{ClientID: h.ClientID, Messages: h.Messages, Bytes: h.Bytes}
-		if i, _ := slices.BinarySearchFunc(q.Top, x, by); i < limit {
-			q.Top = slices.Insert(q.Top, i, x)
-			q.Top = q.Top[:min(len(q.Top), limit)]
-		}
-	})
+	each := func(yield func(snapshot.SessionQueue)) {
+		err = v.Holders(ctx, func(h disk.Holder) {
+			yield(snapshot.SessionQueue{ClientID: h.ClientID, Messages: h.Messages, Bytes: h.Bytes})
+		})
+	}
+	q = api.QueuesOf(snapshot.Queues(each, order, limit))
 	return q, false, storeHint(errors.Join(err, missing(v), v.Close()), dir)
 }
 

@@ -377,12 +377,16 @@ func queues(_ context.Context, s *Server, in *queuesIn) (Queues, error) {
 	if in.Sort == "messages" {
 		order = broker.ByMessages
 	}
-	q := s.o.Broker.Queues(order, in.Limit)
+	return QueuesOf(s.o.Broker.Queues(order, in.Limit)), nil
+}
+
+// QueuesOf converts a report to its form in the API.
+func QueuesOf(q broker.QueueReport) Queues {
 	a := Queues{Holders: q.Holders, Messages: q.Messages, Bytes: q.Bytes, Top: []Holder{}}
 	for _, h := range q.Top {
 		a.Top = append(a.Top, Holder(h))
 	}
-	return a, nil
+	return a
 }
 
 type backupIn struct {
