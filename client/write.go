@@ -6,18 +6,14 @@ import (
 	"runtime"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 	"github.com/myelin-mqtt/myelin/internal/base/uplink"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
 // wakeWriter wakes the writer.
-func (c *Client) wakeWriter() {
-	select {
-	case c.wake <- struct{}{}:
-	default:
-	}
-}
+func (c *Client) wakeWriter() { background.Wake(c.wake) }
 
 // outgoing returns the write buffer, for the caller to append a packet. If the buffer is empty, it also wakes the
 // writer. mu is held.

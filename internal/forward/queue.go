@@ -10,6 +10,7 @@ import (
 	"weak"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/core/privileged"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
@@ -45,12 +46,7 @@ type Queue struct {
 func (q *Queue) Name() string { return q.spec.Name }
 
 // nudge ends the worker's current pause. If the worker is not pausing, its next pause is skipped.
-func (q *Queue) nudge() {
-	select {
-	case q.nudged <- struct{}{}:
-	default:
-	}
-}
+func (q *Queue) nudge() { background.Wake(q.nudged) }
 
 // Now returns the time of the broker's own clock, which does not jump when the wall clock is set.
 func (q *Queue) Now() time.Time { return q.session.Now() }

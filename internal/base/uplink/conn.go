@@ -9,6 +9,8 @@ import (
 	"os"
 	"sync"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
 )
 
 const (
@@ -89,18 +91,11 @@ func (c *Conn) extend(deadline time.Time, patience, hidden time.Duration) time.T
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	deadline = later(deadline, c.movedAt.Add(patience))
+	deadline = clock.Later(deadline, c.movedAt.Add(patience))
 	if c.last.waiting >= minBacklog { // the bytes are stuck here, and not hidden
 		return deadline
 	}
 	return deadline.Add(min(max(c.arriveBy.Sub(deadline), 0), hidden))
-}
-
-func later(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
-	}
-	return b
 }
 
 // Write implements net.Conn.

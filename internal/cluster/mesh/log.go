@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 )
 
@@ -51,7 +52,7 @@ func (m *Mesh) Append(block []byte) {
 		return
 	}
 	if len(block) >= echoFromSize {
-		signal(m.congestion.wake)
+		background.Wake(m.congestion.wake)
 	}
 	// A leader that is cut off would store blocks that never commit. When it returns, it must remove them one by one.
 	v := m.view.Load()

@@ -10,6 +10,8 @@ import (
 	"sync"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/myelin-mqtt/myelin/internal/base/background"
 )
 
 const (
@@ -34,10 +36,7 @@ func (q *queue) push(msg *nats.Msg) bool {
 	}
 	q.bytes += len(msg.Data)
 	q.messages.PushBack(msg)
-	select {
-	case q.wake <- struct{}{}:
-	default:
-	}
+	background.Wake(q.wake)
 	return true
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 )
 
@@ -128,7 +129,7 @@ func (m *Mesh) watch() {
 		v.current = v.current && throttle.backlog() < maxBacklog
 		v.pause = min(v.slowest().Pause, maxThrottle)
 		m.view.Store(v)
-		signal(m.observed)
+		background.Wake(m.observed)
 		m.reportThrottle(old, v)
 		m.reportLeader(v, term)
 		term = max(term, v.term)
@@ -152,7 +153,7 @@ func (m *Mesh) watch() {
 		if v.leader != "" {
 			refused := m.refused.Swap(false)
 			if refused || now.Sub(elected) < resendPeriod {
-				signal(m.resend)
+				background.Wake(m.resend)
 			}
 		}
 		m.restarting.Unlock()
@@ -178,13 +179,6 @@ func (m *Mesh) reportLeader(v *view, term uint64) {
 
 // LeaderChanges counts the elections that this node has seen since it first knew a leader.
 func (m *Mesh) LeaderChanges() uint64 { return m.elections.Load() }
-
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
 
 func (m *Mesh) observe(old *view) *view {
 	v := &view{replicas: old.replicas, groups: map[string]progress{}}

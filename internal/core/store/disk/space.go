@@ -17,6 +17,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/core/session"
 )
@@ -244,12 +245,7 @@ func (s *space) slow(err error) error {
 }
 
 // wake makes Engine.watch check the disk now.
-func (s *space) wake() {
-	select {
-	case s.wakeWatch <- struct{}{}:
-	default:
-	}
-}
+func (s *space) wake() { background.Wake(s.wakeWatch) }
 
 // releaseReserve releases the reserve. It returns false if there is none.
 func (s *space) releaseReserve() bool {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/core/outcome"
 	"github.com/myelin-mqtt/myelin/internal/core/ownclient"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
@@ -62,12 +63,7 @@ type commitOrDelay chan struct{}
 func (c commitOrDelay) Done(tok uint64, _ error) { c.Delayed(tok) }
 
 // Delayed implements store.DelayObserver.
-func (c commitOrDelay) Delayed(uint64) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
+func (c commitOrDelay) Delayed(uint64) { background.Wake(c) }
 
 // AddDirect implements store.Tracker.
 func (e *Engine) AddDirect(id outcome.ID, clientID string) {
