@@ -29,18 +29,23 @@ const (
 	functionBudget = 100
 )
 
-// packageBudgets limits the lines of packages that tend to grow, without their tests.
-var packageBudgets = map[string]int{"internal/parts/devices": 8600}
+// packageBudgets limits the lines of packages that tend to grow, with the packages below them, and without tests.
+var packageBudgets = map[string]int{"internal/parts/devices": 14500}
 
 func TestPackagesStayWithinTheirBudgets(t *testing.T) {
 	all := packages(t)
 	for folder, budget := range packageBudgets {
 		lines := 0
-		for _, f := range all[folder].code {
-			lines += strings.Count(string(f.text), "\n")
+		for name, p := range all {
+			if !within(name, folder) {
+				continue
+			}
+			for _, f := range p.code {
+				lines += strings.Count(string(f.text), "\n")
+			}
 		}
 		if lines == 0 || lines > budget {
-			t.Errorf("%s has %d lines, want 1 to %d: simplify it, or move a job into a package of its own", folder, lines, budget)
+			t.Errorf("%s has %d lines, want 1 to %d: simplify it", folder, lines, budget)
 		}
 	}
 }
@@ -143,10 +148,11 @@ func TestNoGlobalState(t *testing.T) {
 			continue // the linker sets its version
 		}
 		globals := map[string]bool{}
+		types := declaredTypes(files)
 		for _, f := range files.code {
 			for _, d := range f.syntax.Decls {
 				if g, ok := d.(*ast.GenDecl); ok && g.Tok == token.VAR && globalState[f.name] == "" {
-					declared(t, f, g, globals)
+					declared(t, f, g, types, globals)
 				}
 			}
 		}
@@ -169,8 +175,8 @@ func TestNoGlobalState(t *testing.T) {
 	}
 }
 
-// declared records the names in a variable declaration.
-func declared(t *testing.T, f file, g *ast.GenDecl, names map[string]bool) {
+// declared records the names in a variable declaration, and checks their types.
+func declared(t *testing.T, f file, g *ast.GenDecl, types map[string]ast.TypeSpec, names map[string]bool) {
 	t.Helper()
 	for _, spec := range g.Specs {
 		v := spec.(*ast.ValueSpec)
@@ -178,20 +184,46 @@ func declared(t *testing.T, f file, g *ast.GenDecl, names map[string]bool) {
 			names[n.Name] = n.Name != "_"
 		}
 		for _, x := range append([]ast.Expr{v.Type}, v.Values...) {
-			if x == nil {
+			if x == nil || v.Names[0].Name == "_" {
 				continue
 			}
-			ast.Inspect(x, func(n ast.Node) bool {
-				if s, ok := n.(*ast.SelectorExpr); ok {
-					if p, ok := s.X.(*ast.Ident); ok && (p.Name == "sync" || p.Name == "atomic") {
-						t.Errorf("%s: a %s.%s of the package", f.at(s.Pos()), p.Name, s.Sel.Name)
-					}
-				}
-				_, isFunc := n.(*ast.FuncLit)
-				return !isFunc
-			})
+			if found := syncTypeIn(x, types); found != "" {
+				t.Errorf("%s: %s is a variable of the package, and holds a %s", f.at(v.Pos()), v.Names[0].Name, found)
+			}
 		}
 	}
+}
+
+// syncTypeIn returns a name of package sync or atomic that x uses, directly or through the package's types, or "".
+func syncTypeIn(x ast.Expr, types map[string]ast.TypeSpec) (found string) {
+	seen := map[string]bool{}
+	var visit func(ast.Node) bool
+	visit = func(n ast.Node) bool {
+		switch n := n.(type) {
+		case *ast.FuncLit, *ast.FuncType, *ast.InterfaceType:
+			return false
+		case *ast.Field: // its name may be that of a type
+			ast.Inspect(n.Type, visit)
+			return false
+		case *ast.KeyValueExpr: // likewise
+			ast.Inspect(n.Value, visit)
+			return false
+		case *ast.SelectorExpr: // of another package, or a method expression
+			if p, ok := n.X.(*ast.Ident); ok && (p.Name == "sync" || p.Name == "atomic") {
+				found = p.Name + "." + n.Sel.Name
+			}
+			_, isCall := n.X.(*ast.CallExpr)
+			return isCall
+		case *ast.Ident:
+			if definition := types[n.Name].Type; definition != nil && !seen[n.Name] {
+				seen[n.Name] = true
+				ast.Inspect(definition, visit)
+			}
+		}
+		return true
+	}
+	ast.Inspect(x, visit)
+	return found
 }
 
 // assigned returns the variables that a function changes, wholly or in part, but does not declare.
