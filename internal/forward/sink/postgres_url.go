@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"net/url"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -26,10 +27,11 @@ const urlExample = "for example postgres://myelin@db.example/home, or postgres:/
 
 // postgresURL is a URL that has been checked.
 type postgresURL struct {
-	base   string         // up to the query
-	query  url.Values     // with the sink's defaults
-	stated *pgconn.Config // what base says by itself
-	name   string         // for people
+	base    string         // up to the query
+	query   url.Values     // with the sink's defaults
+	omitted url.Values     // placeholders for the parts that base lacks
+	stated  *pgconn.Config // what base says by itself
+	name    string         // for people
 }
 
 // readURL checks the setting url. Its errors never quote the URL, which may wrongly contain a password.
@@ -53,13 +55,15 @@ func (c postgresSettings) readURL(stored bool) (u postgresURL, err error) {
 	if err != nil {
 		return u, fault.New("the query is invalid", "write a space as %20, ; as %3B and % as %25")
 	}
-	if states(u.base, "password") || u.query.Has("password") || u.query.Has("sslpassword") {
+	userName, password, _ := strings.Cut(user, ":")
+	if password != "" || u.query.Has("password") || u.query.Has("sslpassword") {
 		if stored {
 			return u, fault.New("the address must not contain a password", "give the password separately")
 		}
 		return u, fault.New("contains a password", "write `password: {file: NAME}` or `password: {env: NAME}`")
 	}
-	u.stated, err = parseAlone(u.base)
+	u.omitted = omittedParts(userName, strings.TrimPrefix(hosts, "@"), database)
+	u.stated, err = u.parseAlone()
 	if err != nil {
 		return u, err
 	}
@@ -147,7 +151,7 @@ func (c postgresSettings) config(p secret.Place, u postgresURL) (*pgconn.Config,
 // storedConfig returns the connection configuration for a sink that was created through the API. It ignores the PG*
 // environment variables and PostgreSQL's client configuration files.
 func (c postgresSettings) storedConfig(u postgresURL) (*pgconn.Config, error) {
-	query := withoutDefaults(u.base)
+	query := withoutDefaults(u.omitted)
 	maps.Copy(query, u.query)
 	config, err := pgconn.ParseConfig(withQuery(u.base, query))
 	if err != nil {
@@ -173,41 +177,49 @@ func (c postgresSettings) storedConfig(u postgresURL) (*pgconn.Config, error) {
 // unstated stands for a host or a user that a URL does not name. It is neither a valid host name nor a likely user.
 const unstated = "(none)"
 
-// parseAlone parses a URL without a query, and takes nothing from the environment.
-func parseAlone(base string) (*pgconn.Config, error) {
-	config, err := pgconn.ParseConfig(withQuery(base, withoutDefaults(base)))
+// parseAlone parses the URL without its query, and takes nothing from the environment.
+func (u *postgresURL) parseAlone() (*pgconn.Config, error) {
+	config, err := pgconn.ParseConfig(withQuery(u.base, withoutDefaults(u.omitted)))
 	if err == nil {
 		return config, nil
 	}
-	const empty = "postgres://"
-	if _, err := pgconn.ParseConfig(withQuery(empty, withoutDefaults(empty))); err != nil {
+	if _, err := pgconn.ParseConfig(withQuery("postgres://", withoutDefaults(omittedParts("", "", "")))); err != nil {
 		return nil, errors.New("PGSERVICE names a service that does not exist; remove it from the broker's environment")
 	}
 	return nil, fault.New("a host, a port or an escape sequence is invalid", urlExample)
 }
 
-// withoutDefaults returns a query for base that overrides each default of the driver.
-func withoutDefaults(base string) url.Values {
+// withoutDefaults returns a query that overrides each default of the driver, given the omitted parts of a URL.
+func withoutDefaults(omitted url.Values) url.Values {
 	query, _ := url.ParseQuery("passfile=&sslmode=disable&sslcertmode=allow&sslrootcert=&sslcert=&sslkey=&sslnegotiation=postgres&" +
 		"connect_timeout=15&target_session_attrs=any&min_protocol_version=3.0&max_protocol_version=3.0&channel_binding=prefer&" +
 		"require_auth=&krbsrvname=&krbspn=")
-	for key, value := range map[string]string{"host": unstated, "port": "5432", "user": unstated, "database": ""} {
-		if !states(base, key) {
-			query.Set(key, value)
-		}
-	}
+	maps.Copy(query, omitted)
 	return query
 }
 
-// states reports whether a valid URL without a query has a value for key. The driver tells that only by refusing the
-// key. The invalid sslcertmode ends each parse before the driver opens a certificate or a password file.
-func states(base, key string) bool {
-	keys := []string{"host", "port", "user", "password", "database", "sslcertmode"}
-	probe := withQuery(base, url.Values{"sslcertmode": {"none"}})
-	_, allowed := pgconn.ParseConfigWithOptions(probe, pgconn.ParseConfigOptions{ConnStringAllowedKeys: keys})
-	keys = slices.DeleteFunc(keys, func(k string) bool { return k == key })
-	_, refused := pgconn.ParseConfigWithOptions(probe, pgconn.ParseConfigOptions{ConnStringAllowedKeys: keys})
-	return allowed.Error() != refused.Error()
+// bracketedHost matches an IPv6 address in a list of hosts. Its colons do not start a port.
+var bracketedHost = regexp.MustCompile(`(^|,)\[[^]]*]`)
+
+// omittedParts returns placeholders for what a URL with these parts does not state.
+func omittedParts(user, hosts, database string) url.Values {
+	omitted := url.Values{"user": {unstated}, "host": {unstated}, "port": {"5432"}, "database": {""}}
+	if user != "" {
+		omitted.Del("user")
+	}
+	for i, server := range strings.Split(bracketedHost.ReplaceAllString(hosts, "${1}host"), ",") {
+		host, port, _ := strings.Cut(server, ":")
+		if host != "" || i > 0 { // even a list of empty names is not replaced by a default
+			omitted.Del("host")
+		}
+		if port != "" {
+			omitted.Del("port")
+		}
+	}
+	if database != "" {
+		omitted.Del("database")
+	}
+	return omitted
 }
 
 func withQuery(base string, query url.Values) string {
