@@ -43,7 +43,8 @@ func parseTime(a ...any) (any, error) {
 	plainText := singleSpaced(text)
 	plainFormat := singleSpaced(spaceDirectives.Replace(format))
 	at, err := timefmt.Parse(plainText, plainFormat)
-	if err != nil || (at.Day() <= 3 && statesEndOfMonth(plainText, plainFormat)) { // the library turns 31 April into 1 May
+	mayHaveOverflowed := at.Day() <= 3 && !has("%s") // the library turns 31 April into 1 May
+	if err != nil || (mayHaveOverflowed && statedDay(plainText, plainFormat) > 28) {
 		return nil, fmt.Errorf("parseTime() finds no time of the format %s in %s", fault.Quote(format), fault.Quote(text))
 	}
 	if has("%z", ":z", "%s") {
@@ -58,16 +59,11 @@ var spaceDirectives = strings.NewReplacer("%%", "%%", "%n", " ", "%t", " ")
 // singleSpaced replaces each run of white space with one space. The library, unlike strptime, compares them exactly.
 func singleSpaced(text string) string { return strings.Join(strings.Fields(text), " ") }
 
-// statesEndOfMonth reports whether the day in text is one that not every month has.
-func statesEndOfMonth(text, format string) bool {
-	for _, day := range []string{"29", "30", "31"} {
-		fixed := strings.NewReplacer("%%", "%%", "%d", day, "%e", day, "%F", "%Y-%m-"+day, "%D", "%m/"+day+"/%y", "%x", "%m/"+day+"/%y",
-			"%c", "%a %b "+day+" %T %Y", "%v", day+"-%b-%Y").Replace(format)
-		if _, err := timefmt.Parse(text, fixed); err == nil && fixed != format {
-			return true
-		}
-	}
-	return false
+// statedDay returns the day of the month in a text that has the format. It reads the text as one of January and without
+// a leap second, so that no day overflows.
+func statedDay(text, format string) int {
+	at, _ := timefmt.Parse(text+" 1 0", format+" %m %S") // the last month and second count
+	return at.Day()
 }
 
 // fromJSON replaces the library's function of that name, which rounds large integers. It has the numbers and the
