@@ -116,10 +116,7 @@ func newMarker(dir string, from mark) *marker {
 // writes.
 func (m *Mesh) keepMark(from mark) {
 	w := newMarker(m.options.Dir, from)
-	leftovers, _ := filepath.Glob(filepath.Join(w.dir, "."+markFile+".*")) // of a crash
-	for _, name := range leftovers {
-		_ = os.Remove(name)
-	}
+	atomicfile.RemoveLeftovers(filepath.Join(w.dir, markFile))
 	for {
 		select {
 		case <-m.ctx.Done():

@@ -52,6 +52,7 @@ func loadRoster(dir, name string) (*roster, error) {
 	if err != nil {
 		return nil, err
 	}
+	atomicfile.RemoveLeftovers(r.path)
 	r.isNew = r.state.LogID == ""
 	if r.state.Name = cmp.Or(r.state.Name, name); r.state.Name != name {
 		return nil, fmt.Errorf("%s belongs to node %q, but this node is named %q", dir, r.state.Name, name)

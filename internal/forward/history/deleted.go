@@ -134,6 +134,7 @@ func (s *Store) setDeleted(d deleted) {
 func (s *Store) loadDeleted() error {
 	var d deleted
 	path := filepath.Join(s.o.Dir, deletedName)
+	atomicfile.RemoveLeftovers(path)
 	text, err := readable.File(path, readable.MaxList)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):

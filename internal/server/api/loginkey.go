@@ -43,6 +43,7 @@ func (l *logins) load() error {
 		return nil
 	}
 	if l.file != "" {
+		atomicfile.RemoveLeftovers(l.file)
 		b, err := readable.File(l.file, maxLogins)
 		if err == nil && l.adopt(b) {
 			return nil
