@@ -26,6 +26,7 @@ type options struct {
 	run      *regexp.Regexp // nil: a whole part
 	long     bool
 	users    bool
+	rest     bool
 	storm    int
 	write    bool
 	brokers  []string
@@ -50,6 +51,7 @@ func parse(args []string, errs io.Writer) (o options, err error) {
 	run := f.String("run", "", "run the loads whose names match this regular `expression`, long ones too")
 	f.BoolVar(&o.long, "long", false, "run the long measurements instead of the main ones")
 	f.BoolVar(&o.users, "users", false, "run the measurements with stored users instead, beside Mosquitto")
+	f.BoolVar(&o.rest, "rest", false, "measure only the memory at rest; -write then renews only its rows")
 	f.IntVar(&o.storm, "storm", 0, "run only the reconnect storms, with this `number` of devices")
 	f.BoolVar(&o.write, "write", false, "put the results into the documents")
 	brokers := f.String("brokers", "flashmq,earlier,mosquitto,nats,mochi,forwarder", "the peers of Myelin")
@@ -74,7 +76,7 @@ func parse(args []string, errs io.Writer) (o options, err error) {
 	if o.users {
 		o.brokers = []string{"mosquitto"}
 	}
-	if o.storm > 0 { // the others take no part, so they need not be built
+	if o.storm > 0 || o.rest { // the others take no part, so they need not be built
 		o.brokers = slices.DeleteFunc(o.brokers, func(name string) bool { return !slices.Contains(frontPeers, name) })
 	}
 	aboutLoads := o.storm != 0 || o.users || o.long || o.list || o.clusters != "" || o.json != "" || *run != ""
@@ -85,6 +87,8 @@ func parse(args []string, errs io.Writer) (o options, err error) {
 		return o, errors.New("-seconds has to be between 0 and 600, -rounds between 1 and 100")
 	case o.write && o.seconds < publishedSeconds:
 		return o, fmt.Errorf("-write needs rounds of at least %d seconds", publishedSeconds)
+	case o.rest && (aboutLoads || o.devices != 0 || o.synced != 0):
+		return o, errors.New("-rest works only with -rounds, -write, -dir and the choice of brokers")
 	case o.users && o.long:
 		return o, errors.New("choose either -users or -long")
 	case o.storm < 0 || (o.storm > 0 && (o.users || o.long || o.write || o.clusters != "")):
@@ -108,6 +112,9 @@ func parse(args []string, errs io.Writer) (o options, err error) {
 
 // loads returns the loads that the flags select.
 func (o options) loads() []Load {
+	if o.rest {
+		return []Load{atRest()}
+	}
 	all := Loads()
 	if o.storm > 0 {
 		all = stormLoads(o.storm)
@@ -192,6 +199,8 @@ func runLoads(ctx context.Context, o options, args []string, out, errs io.Writer
 		return errors.New("interrupted")
 	case slices.ContainsFunc(r.Results, func(x Result) bool { return x.Error != "" && x.Broker == r.Brokers[0].Name }):
 		return errors.New("runs on Myelin have failed")
+	case o.write && o.rest:
+		return r.publishRest(".")
 	case o.write:
 		return r.Publish(".")
 	}

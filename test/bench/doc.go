@@ -12,6 +12,6 @@
 // and the process: kill -9, restarts; away.go has sessions that are away and TLS connections, retained.go the retained
 // messages, users.go the stored users, visits.go the sleeping devices). broker.go configures the brokers, process.go
 // starts them, and proc.go reads /proc. report.go combines the rounds; tables.go, front.go and chart.go show them; and
-// publish.go puts them into the documents. Aims and the earlier commit appear only on the screen. The program is cmd,
-// and command.go has its flags. All of it is for Linux only.
+// publish.go puts them into the documents; rest.go renews only the memory at rest. Aims and the earlier commit appear
+// only on the screen. The program is cmd, and command.go has its flags. All of it is for Linux only.
 package bench

@@ -26,16 +26,20 @@ var frontRows = []frontRow{
 	{load: "p2p-q1", title: "batched: 100 publishers at full speed, with 20 messages in flight each"},
 	{"storm-rsa", "10,000 devices reconnect at once over TLS, with an RSA key", "seconds", stormTime},
 	{"quiet", "memory at rest", "resident", withUnit(" MiB")},
+	{"quiet", "… of which private", "private", withUnit(" MiB")},
 	{"idle", "memory per idle connection", "bytes", withUnit(" B")},
 	{"store-q1", "acknowledged messages lost in a crash", "lost-share", lostInCrash},
 }
 
 // front is the table of the README, with two rivals.
-func (r *Report) front() string {
+func (r *Report) front() string { return r.frontWith(frontRows) }
+
+// frontWith is that table with the selected rows.
+func (r *Report) frontWith(selected []frontRow) string {
 	brokers := r.with(Product, Rival)
 	brokers = brokers[:min(len(brokers), 3)]
 	var rows [][]string
-	for _, row := range frontRows {
+	for _, row := range selected {
 		l := Load{Name: row.load}
 		rows = append(rows, across(brokers, func(b Broker) string {
 			if row.key == "" {

@@ -28,6 +28,9 @@ func (p *process) pid() int { return p.run.Load().cmd.Process.Pid }
 // peak returns the broker's highest resident memory since its start.
 func (p *process) peak() (int64, error) { return p.readBytes("status", "VmHWM") }
 
+// private returns the broker's resident memory without the pages of mapped files.
+func (p *process) private() (int64, error) { return p.readBytes("status", "RssAnon") }
+
 // wrote returns the bytes that the broker has written so far, to files and to sockets.
 func (p *process) wrote() (int64, error) { return p.readBytes("io", "wchar") }
 

@@ -4,7 +4,7 @@ package bench
 
 import (
 	"errors"
-	"math"
+	"slices"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
@@ -21,20 +21,19 @@ func quiet() Load {
 	return Load{
 		Name: "quiet", Title: "the generated configuration, mostly idle", Plan: load.Plan{Clients: 100},
 		Users: 1, Rules: true, Init: true, Keep: true, Trial: tryQuiet,
-		Figures: []Figure{
-			{"resident", "resident memory without clients, MiB"},
+		Figures: slices.Concat(memoryFigures, []Figure{
 			{"wakeups", "wake-ups a second without clients"},
 			{"sensor-cpu", "CPU time of a visit with a will, µs"},
 			{"sensor-bytes", "bytes that such a visit writes to the disk"},
 			{"esphome-cpu", "CPU time of a visit like ESPHome's, µs"},
 			{"esphome-bytes", "bytes that such a visit writes to the disk"},
-		},
+		}),
 		Aims: aims{"wakeups": "30"},
 	}
 }
 
 func tryQuiet(x *trial) error {
-	if err := errors.Join(x.storeRole(), x.allowPlain(), x.measureRest()); err != nil {
+	if err := errors.Join(x.measureMemory(), x.measureWakeups()); err != nil {
 		return err
 	}
 	return errors.Join(x.measureVisits("sensor", sensorVisit), x.measureVisits("esphome", espHomeVisit))
@@ -75,13 +74,8 @@ func (x *trial) allowPlain() error {
 	return x.call("user-set", map[string]any{"user": user(0), "plain": true})
 }
 
-// measureRest records the memory and the wake-ups of a broker without clients.
-func (x *trial) measureRest() error {
-	resident, err := x.rest()
-	if err != nil {
-		return err
-	}
-	x.got["resident"] = math.Round(resident / (1 << 20))
+// measureWakeups records the wake-ups of a broker without clients.
+func (x *trial) measureWakeups() error {
 	before, err := x.p.wakeups()
 	if err := errors.Join(err, clock.Sleep(x.ctx, x.t.Settle)); err != nil {
 		return err
