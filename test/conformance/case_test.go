@@ -182,7 +182,7 @@ func allCases() []testCase {
 	cases := slices.Concat(connectCases(), authCases(), sessionCases(), willCases(), publishCases(), retainCases(), propertyCases(),
 		aliasCases(), flowCases(), quotaCases(), subscribeCases(), unsubscribeCases(), sharedCases(), topicCases(), errorCases(), wsCases(),
 		badCases(), serverCases(), furtherCases(), loadCases(),
-		configCases(), edgeCases(), tableCases())
+		configCases(), scramCases(), aclCases(), edgeCases(), tableCases())
 	return append(cases, restartCases(cases)...)
 }
 
