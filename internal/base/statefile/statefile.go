@@ -51,6 +51,11 @@ func (f *File) Load(read func(io.Reader) error) error {
 		return nil
 	}
 	atomicfile.RemoveLeftovers(f.Name)
+	return f.Read(read)
+}
+
+// Read is like Load, but leaves the copies. Load lists the folder, which is too slow for each of thousands of files.
+func (f *File) Read(read func(io.Reader) error) error {
 	from, err := os.Open(f.Name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
