@@ -19,6 +19,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/yamlfile"
 	"github.com/myelin-mqtt/myelin/internal/monitor/alert"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/track"
 )
 
 // Config is the parsed configuration of a monitor.
@@ -128,6 +129,7 @@ type entry struct {
 
 	text     string // source text with the defaults, and the state of referenced files
 	ready    *probe.Probe
+	tracker  track.Tracker                                      // nil unless the kind remembers devices
 	run      func(context.Context, probe.Occasion) probe.Result // ready.Run
 	schedule schedule
 	// together makes the probe first run one second after the monitor starts. Such probes run at the same moment, so
@@ -355,12 +357,12 @@ func (r *reader) probe(defaults, n *yaml.Node) *entry {
 	if e.Target == "" && r.o.Host != nil {
 		return r.compileForHost(n, e, r.o.Host.Broker.Target, source)
 	}
-	return r.compile(n, e, r.c.probeOptions, source)
+	return r.compile(n, e, compileOptions{Options: r.c.probeOptions}, source)
 }
 
 // compile prepares the probe e to run and returns e, or nil if there are errors. source is the probe's configuration
 // text, which a reload compares to detect changes.
-func (r *reader) compile(n *yaml.Node, e *entry, o probe.Options, source string) *entry {
+func (r *reader) compile(n *yaml.Node, e *entry, o compileOptions, source string) *entry {
 	before := len(r.faults)
 	if e.IsRule() {
 		r.ruleTiming(n, e)
@@ -371,7 +373,7 @@ func (r *reader) compile(n *yaml.Node, e *entry, o probe.Options, source string)
 	}
 	var err error
 	o.Elsewhere = !e.runsAt(r.c.Location)
-	e.ready, err = probe.Compile(e.Check, o)
+	e.ready, e.tracker, err = o.compile(e.Check)
 	r.faultsAt(n, err)
 	if len(r.faults) > before {
 		return nil

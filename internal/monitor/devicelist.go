@@ -6,43 +6,44 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
+	"github.com/myelin-mqtt/myelin/internal/monitor/track"
 )
 
 // Device is the state of a device as seen by a probe at a location.
 type Device struct {
 	series.Series
-	probe.DeviceState
+	track.DeviceState
 }
 
 // Devices returns one page of the devices that pass the filter function wanted. The page has at most limit devices,
 // ordered by probe, location and name. The parameter behind is the last device of the previous page, or the zero Device
 // for the first page. For an agent's location, only silent and offline devices are known. Rules are left out,
 // because they say nothing about a device's presence.
-func (m *Monitor) Devices(behind Device, limit int, wanted func(series.Series, *probe.DeviceState) bool) []Device {
+func (m *Monitor) Devices(behind Device, limit int, wanted func(series.Series, *track.DeviceState) bool) []Device {
 	return m.devices(behind, limit, wanted, false)
 }
 
 // DevicesAndMatches is like Devices, but includes the devices that match a rule at this location.
-func (m *Monitor) DevicesAndMatches(behind Device, limit int, wanted func(series.Series, *probe.DeviceState) bool) []Device {
+func (m *Monitor) DevicesAndMatches(behind Device, limit int, wanted func(series.Series, *track.DeviceState) bool) []Device {
 	return m.devices(behind, limit, wanted, true)
 }
 
-func (m *Monitor) devices(behind Device, limit int, wanted func(series.Series, *probe.DeviceState) bool, rules bool) (first []Device) {
+func (m *Monitor) devices(behind Device, limit int, wanted func(series.Series, *track.DeviceState) bool, rules bool) (first []Device) {
 	type source struct {
-		of    series.Series
-		ready *probe.Probe
-		last  *probe.Result // result from an agent; nil to ask ready
+		of   series.Series
+		job  *job
+		last *probe.Result // result from an agent; nil to ask the tracker
 	}
 	var sources []source
 	m.mu.Lock()
 	for _, j := range m.jobs {
-		if !j.ready.WatchesDevices() || (j.IsRule() && !rules) {
+		if j.tracker == nil || (j.IsRule() && !rules) {
 			continue
 		}
-		sources = append(sources, source{series.Series{Probe: j.Name, Location: m.c.Location}, j.ready, nil})
+		sources = append(sources, source{series.Series{Probe: j.Name, Location: m.c.Location}, j, nil})
 		for of, p := range m.places {
 			if of.Probe == j.Name && p.Last != nil {
-				sources = append(sources, source{of, j.ready, p.Last})
+				sources = append(sources, source{of, j, p.Last})
 			}
 		}
 	}
@@ -56,12 +57,12 @@ func (m *Monitor) devices(behind Device, limit int, wanted func(series.Series, *
 		case c == 0:
 			from = behind.Device
 		}
-		good := func(d *probe.DeviceState) bool { return wanted(s.of, d) }
-		var some []probe.DeviceState
+		good := func(d *track.DeviceState) bool { return wanted(s.of, d) }
+		var some []track.DeviceState
 		if s.last == nil {
-			some = s.ready.ListDevices(from, limit-len(first), good)
+			some = s.job.tracker.ListDevices(from, limit-len(first), good)
 		} else {
-			some = missing(s.last, s.ready.Silent, from, limit-len(first), good)
+			some = missing(s.last, s.job.Silent, from, limit-len(first), good)
 		}
 		for _, d := range some {
 			first = append(first, Device{s.of, d})
@@ -77,14 +78,14 @@ func (m *Monitor) devices(behind Device, limit int, wanted func(series.Series, *
 // parameter behind is the last name of the previous page, and bound is the page size. The parameter limit is only
 // copied to each device's Limit field.
 func missing(
-	r *probe.Result, limit time.Duration, behind string, bound int, wanted func(*probe.DeviceState) bool,
-) (all []probe.DeviceState) {
-	state := probe.DeviceSilent
+	r *probe.Result, limit time.Duration, behind string, bound int, wanted func(*track.DeviceState) bool,
+) (all []track.DeviceState) {
+	state := track.DeviceSilent
 	if r.Kind == "online" {
-		state = probe.DeviceOffline
+		state = track.DeviceOffline
 	}
 	for _, name := range r.Silent { // sorted
-		d := probe.DeviceState{Device: name, State: state, Limit: limit}
+		d := track.DeviceState{Device: name, State: state, Limit: limit}
 		if len(all) < bound && name > behind && wanted(&d) {
 			all = append(all, d)
 		}

@@ -6,14 +6,16 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/base/atomicfile"
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
-	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/base/statefile"
+	"github.com/myelin-mqtt/myelin/internal/monitor/track"
 )
 
 // Information about devices is stored in one file for each probe, below the folder of the history.
@@ -28,9 +30,9 @@ const (
 
 // deviceFile returns the file for a probe's devices. Its name is a hash, because the name of the probe may be too
 // long or contain invalid characters.
-func (m *Monitor) deviceFile(name string) string {
+func (m *Monitor) deviceFile(name string) *statefile.File {
 	sum := sha256.Sum256([]byte(name))
-	return filepath.Join(m.store.Dir(), devicesFolder, hex.EncodeToString(sum[:8])+".jsonl")
+	return &statefile.File{Name: filepath.Join(m.store.Dir(), devicesFolder, hex.EncodeToString(sum[:8])+".jsonl")}
 }
 
 // ForgetDevice removes a device from the devices that a probe watches at this location, and saves the change.
@@ -39,7 +41,10 @@ func (m *Monitor) ForgetDevice(probeName, device string) error {
 	if j == nil {
 		return ErrNoProbe
 	}
-	if err := j.ready.Forget(device); err != nil {
+	if j.tracker == nil {
+		return fmt.Errorf("forget %.100q: %w", device, track.ErrNoDevice)
+	}
+	if err := j.tracker.Forget(device); err != nil {
 		return err
 	}
 	if err := m.saveDevicesOf(j); err != nil {
@@ -51,14 +56,10 @@ func (m *Monitor) ForgetDevice(probeName, device string) error {
 // recallDevices loads the saved device list of each new probe in c. It must be called before these probes run.
 func (m *Monitor) recallDevices(c *Config) {
 	for _, e := range c.probes {
-		if m.allJobs()[e.Name] != nil || !e.ready.WatchesDevices() {
+		if m.allJobs()[e.Name] != nil || e.tracker == nil {
 			continue
 		}
-		f, err := os.Open(m.deviceFile(e.Name))
-		if err == nil {
-			err = errors.Join(e.ready.ReadDevices(f), f.Close())
-		}
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := m.deviceFile(e.Name).Read(e.tracker.ReadDevices); err != nil {
 			m.log.Warn("stored information about devices is damaged: some devices must be learned again", "probe", e.Name, "err", err)
 		}
 	}
@@ -77,15 +78,15 @@ func (m *Monitor) dropRemovedRules(earlier map[string]*job) {
 func (m *Monitor) removeDevices(probeName string) {
 	m.savingDevices.Lock()
 	defer m.savingDevices.Unlock()
-	if err := os.Remove(m.deviceFile(probeName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := os.Remove(m.deviceFile(probeName).Name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		m.log.Error("cannot delete the matches of a removed rule", "probe", probeName, "err", err)
 	}
 }
 
 // saveDevices stores the devices of the probes that the callback selects. Errors are only logged.
-func (m *Monitor) saveDevices(wanted func(*probe.Probe) bool) {
+func (m *Monitor) saveDevices(wanted func(track.Tracker) bool) {
 	for _, j := range m.allJobs() {
-		if !wanted(j.ready) {
+		if j.tracker == nil || !wanted(j.tracker) {
 			continue
 		}
 		if err := m.saveDevicesOf(j); err != nil {
@@ -107,7 +108,7 @@ func (m *Monitor) saveDevicesOf(j *job) error {
 // changes. Otherwise the monitor could forget a dead device in a crash, and wrongly resolve the device's alert. Nothing
 // is written if no device has changed. Errors are only logged.
 func (m *Monitor) saveDeviceChanges(j *job) {
-	if !j.ready.DevicesChanged() {
+	if j.tracker == nil || !j.tracker.DevicesChanged() {
 		return
 	}
 	m.savingDevices.Lock()
@@ -115,7 +116,7 @@ func (m *Monitor) saveDeviceChanges(j *job) {
 	if m.allJobs()[j.Name] != j { // the file belongs to the job that has replaced j
 		return
 	}
-	if j.appendable && m.appendDevices(j) == nil {
+	if j.appendable && m.deviceFile(j.Name).AppendSection(j.withReserve(j.tracker.AppendDevices)) == nil {
 		return
 	}
 	m.logFailure("store the devices in", m.replaceDevices(j))
@@ -137,35 +138,24 @@ func (m *Monitor) retryDevices() {
 
 // replaceDevices writes a new file with all devices of a probe. savingDevices is held.
 func (m *Monitor) replaceDevices(j *job) error {
-	name := m.deviceFile(j.Name)
-	err := os.MkdirAll(filepath.Dir(name), 0o700)
+	file := m.deviceFile(j.Name)
+	err := os.MkdirAll(filepath.Dir(file.Name), 0o700)
 	if err == nil {
-		err = atomicfile.Replace(name, func(f *os.File) error {
-			defer j.renewReserve(f)
-			return j.ready.WriteDevices(f)
-		})
+		err = file.Replace(j.withReserve(j.tracker.WriteDevices))
 	}
 	j.appendable = err == nil
 	j.isUnsaved.Store(err != nil)
 	return err
 }
 
-// appendDevices adds the changed devices of a probe to its file. savingDevices is held.
-func (m *Monitor) appendDevices(j *job) error {
-	f, err := os.OpenFile(m.deviceFile(j.Name), os.O_WRONLY|os.O_APPEND, 0)
-	if err != nil {
-		return err
-	}
-	err = j.ready.AppendDevices(f)
-	j.renewReserve(f)
-	return errors.Join(err, f.Sync(), f.Close())
-}
-
-// renewReserve keeps ruleReserve behind the file of a rule. A value is sent only once, so a restart would lose its
-// match.
-func (j *job) renewReserve(f *os.File) {
-	if j.IsRule() {
-		reserveSpace(f, ruleReserve)
+// withReserve extends a write so that it keeps ruleReserve behind the file of a rule. A value is sent only once, so a
+// restart would lose its match.
+func (j *job) withReserve(write func(io.Writer) error) func(*os.File) error {
+	return func(f *os.File) error {
+		if j.IsRule() {
+			defer reserveSpace(f, ruleReserve)
+		}
+		return write(f)
 	}
 }
 
@@ -173,25 +163,42 @@ func (j *job) renewReserve(f *os.File) {
 func (m *Monitor) tendDevices(ctx context.Context) {
 	m.sweepDevices()
 	for range clock.Ticks(ctx.Done(), saveDevicesEvery) {
-		m.saveDevices((*probe.Probe).NeedsRewrite)
+		m.saveDevices(track.Tracker.NeedsRewrite)
 	}
 	for _, j := range m.allJobs() {
-		j.ready.JudgeWaiting()
+		if j.tracker != nil {
+			j.tracker.JudgeWaiting()
+		}
 	}
-	m.saveDevices((*probe.Probe).KnowsDevices)
+	m.saveDevices(track.Tracker.KnowsDevices)
 }
 
-// sweepDevices removes old files of removed probes.
+// sweepDevices removes old files of removed probes, and the temporary copies that a crash has left.
 func (m *Monitor) sweepDevices() {
+	m.savingDevices.Lock()
+	defer m.savingDevices.Unlock()
 	dir := filepath.Join(m.store.Dir(), devicesFolder)
 	files, _ := os.ReadDir(dir) // the folder may not exist yet; saving reports other errors
 	inUse := map[string]bool{}  // a quiet rule does not write its file
 	for name := range m.allJobs() {
-		inUse[filepath.Base(m.deviceFile(name))] = true
+		inUse[filepath.Base(m.deviceFile(name).Name)] = true
 	}
 	for _, f := range files {
-		if i, err := f.Info(); err == nil && !inUse[f.Name()] && time.Since(i.ModTime()) > unusedDevices {
+		isCopy := strings.HasPrefix(f.Name(), ".") && strings.Contains(f.Name(), ".jsonl.") // see package statefile
+		if i, err := f.Info(); isCopy || (err == nil && !inUse[f.Name()] && time.Since(i.ModTime()) > unusedDevices) {
 			_ = os.Remove(filepath.Join(dir, f.Name())) // it will be tried again
 		}
+	}
+}
+
+// RemoveDevice makes the selected probes forget a removed device. A change that cannot be saved now is saved after a
+// later run.
+func (m *Monitor) RemoveDevice(x track.Removal, selects func(probe string) bool) {
+	for _, j := range m.allJobs() {
+		if j.tracker == nil || !selects(j.Name) {
+			continue
+		}
+		j.tracker.RemoveDevice(x)
+		m.saveDeviceChanges(j)
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/track"
 )
 
 // TestDevicesAreKept checks that a probe's devices survive a restart, a crash, and a reload that changes another field.
@@ -93,8 +94,8 @@ func TestDevicesAreKept(t *testing.T) {
 			}
 		}
 		await(func(r probe.Result) bool { return r.Values["devices"] == devices })
-		afterCrash := New(config(""), h, quiet()).allJobs()["home"].ready
-		if got := afterCrash.ListDevices("", 10, func(*probe.DeviceState) bool { return true }); len(got) != int(devices) {
+		afterCrash := New(config(""), h, quiet()).allJobs()["home"].tracker
+		if got := afterCrash.ListDevices("", 10, func(*track.DeviceState) bool { return true }); len(got) != int(devices) {
 			t.Errorf("a crash would leave the devices %v, want %v", got, devices)
 		}
 		if then != nil {
@@ -134,7 +135,7 @@ func TestOnlyTheOldFilesOfRemovedProbesAreDeleted(t *testing.T) {
 	m := New(read(t, "probes:\n  - {name: leak, kind: value, target: 'mqtt://127.0.0.1', subscribe: leak, is: wet}\n"), store(t), quiet())
 	old := time.Now().Add(-2 * unusedDevices)
 	for name, want := range map[string]bool{"leak": true, "removed": false} {
-		file := m.deviceFile(name)
+		file := m.deviceFile(name).Name
 		err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, nil, 0o600), os.Chtimes(file, old, old))
 		if err != nil {
 			t.Fatal(err)
@@ -143,5 +144,18 @@ func TestOnlyTheOldFilesOfRemovedProbesAreDeleted(t *testing.T) {
 		if _, err := os.Stat(file); (err == nil) != want {
 			t.Errorf("%s: got %v, want the file to exist: %v", name, err, want)
 		}
+	}
+}
+
+func TestTheCopyOfACrashIsDeleted(t *testing.T) {
+	m := New(read(t, "probes:\n  - {name: leak, kind: value, target: 'mqtt://127.0.0.1', subscribe: leak, is: wet}\n"), store(t), quiet())
+	dir, name := filepath.Split(m.deviceFile("leak").Name)
+	leftover := filepath.Join(dir, "."+name+".123")
+	if err := errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(leftover, nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	m.sweepDevices()
+	if _, err := os.Stat(leftover); err == nil {
+		t.Error("the copy is still there")
 	}
 }

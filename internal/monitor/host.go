@@ -79,14 +79,14 @@ func (r *reader) listenerProbes(hasAgents bool) {
 func (r *reader) compileForHost(n *yaml.Node, e *entry, target, source string) *entry {
 	e.Target = target
 	e.Insecure = true // the certificate need not name the loopback address
-	o := r.c.probeOptions
+	o := compileOptions{Options: r.c.probeOptions}
 	login := r.c.host.Broker
-	o.Identify = login.DeviceAt
-	o.Users = login.Users
+	o.rule.Identify = login.DeviceAt
+	o.rule.Users = login.Users
 	hasLogin := cmp.Or(e.Username, e.UsernameFile, e.UsernameEnv, e.PasswordFile, e.PasswordEnv) != ""
 	if !hasLogin { // another user may have fewer rights
-		o.Values = login.Values
-		o.Declarations = login.Declarations
+		o.rule.Values = login.Values
+		o.rule.Declarations = login.Declarations
 	}
 	if login.Username != "" && !hasLogin {
 		e.Username = login.Username

@@ -97,7 +97,7 @@ func (m *Module) compile(o probe.Options, target string, limit time.Duration) (*
 	if limit > 0 {
 		c.Timeout = min(c.Timeout, limit)
 	}
-	return probe.Compile(c, o)
+	return Compile(c, o)
 }
 
 // ErrNoModule is returned for an unknown module.

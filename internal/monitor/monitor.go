@@ -123,14 +123,18 @@ func (m *Monitor) SetConfig(c *Config) {
 		if before := old[e.Name]; before != nil {
 			j.runs = before.runs
 			j.here = before.here
-			e.ready.TakeDevices(before.ready)
-			j.isUnsaved.Store(before.isUnsaved.Load())
+			if e.tracker != nil && before.tracker != nil {
+				e.tracker.TakeDevices(before.tracker)
+			}
+			j.isUnsaved.Store(e.tracker != nil && before.isUnsaved.Load())
 		}
 		m.jobs[e.Name] = j
 	}
 	m.queue = m.queue[:0]
 	for _, j := range m.jobs {
-		j.ready.SetMaintenance(c.windowsOf(j.Name).within)
+		if j.tracker != nil {
+			j.tracker.SetMaintenance(c.windowsOf(j.Name).within)
+		}
 		if !j.due.IsZero() {
 			m.queue = append(m.queue, j)
 		}
@@ -284,7 +288,9 @@ func (m *Monitor) run(ctx context.Context, j *job, o probe.Occasion) {
 		m.mu.Unlock()
 		return // interrupted by the end of the monitor
 	}
-	j.ready.Acknowledge(&r)
+	if j.tracker != nil {
+		j.tracker.Acknowledge(&r)
+	}
 	if m.c.Maintained(j.Name, o.Scheduled) {
 		r.Excluded = series.Maintenance
 	}

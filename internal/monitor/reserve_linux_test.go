@@ -19,7 +19,7 @@ func TestARuleHasSpaceForMatchesOnAFullDisk(t *testing.T) {
 	inHome(t, detectors, func(h *home) {
 		h.publish("z/attic", `{"smoke":false}`)
 		h.expect(30 * time.Second)
-		if s := allocatedOf(h.T, h.Monitor.deviceFile("detectors")); s.Blocks*512-s.Size < 16<<10 {
+		if s := allocatedOf(h.T, h.Monitor.deviceFile("detectors").Name); s.Blocks*512-s.Size < 16<<10 {
 			h.Errorf("got %d blocks for %d bytes, want 16 KiB to spare", s.Blocks, s.Size)
 		}
 	})

@@ -1,6 +1,9 @@
 package monitor
 
-import "github.com/myelin-mqtt/myelin/internal/monitor/probe"
+import (
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/rule"
+)
 
 // FleetSettings are the settings of a stored rule that select devices, give each its own limits, and find times and
 // lists in payloads. See probe.Check. Only administrators may see Role and Attribute.
@@ -21,7 +24,7 @@ func (x FleetSettings) HasFleetSettings() bool {
 }
 
 // Selects reports whether the rule is for a device. u is nil if the device has no stored user.
-func (x FleetSettings) Selects(u probe.User) bool { return new(x.addTo(probe.Check{})).Selects(u) }
+func (x FleetSettings) Selects(u rule.User) bool { return rule.Selects(new(x.addTo(probe.Check{})), u) }
 
 // addTo returns c with the settings.
 func (x FleetSettings) addTo(c probe.Check) probe.Check {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/monitor/alert"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/rule"
 )
 
 // RuleInterval is the default and the longest interval of a rule, which is a probe of the kind value. With the wait of
@@ -33,7 +34,7 @@ type RuleState struct {
 	Condition                string // such as "Temperature is above -15 for 10 min"
 	Status                   string // one of the constants above
 	Problem                  string // why the last run failed
-	Checked                  int    // see probe.Probe.Checked
+	Checked                  int    // see rule.Rule.Checked
 	Devices                  int    // that match
 	Matches                  []probe.Match
 }
@@ -52,7 +53,7 @@ func (m *Monitor) RulesUpTo(matches int) (all []RuleState) {
 	return all
 }
 
-// RuleTitle returns the probe.Probe.Title of a rule, or "" for any other name.
+// RuleTitle returns the rule.Rule.Title of a rule, or "" for any other name.
 func (m *Monitor) RuleTitle(name string) string {
 	m.mu.Lock()
 	j := m.jobs[name]
@@ -60,18 +61,19 @@ func (m *Monitor) RuleTitle(name string) string {
 	if j == nil || !j.IsRule() {
 		return ""
 	}
-	return j.ready.Title()
+	return j.tracker.(*rule.Rule).Title()
 }
 
 func (m *Monitor) ruleState(j *job, matches int) RuleState {
-	f := j.ready.Finding(matches)
+	r := j.tracker.(*rule.Rule)
+	f := r.Finding(matches)
 	last, isHere := m.lastRun(j)
 	if !isHere && last != nil && last.Finding != nil {
 		f = last.Finding
 	}
 	s := RuleState{
 		Probe: j.Name, Target: j.ready.Shown(), Subscribe: j.Subscribe, DeviceID: j.deviceID, Severity: j.ready.Severity,
-		Condition: j.Condition(), Status: RuleOK, Devices: f.Devices, Matches: f.Matches, Checked: j.ready.Checked(),
+		Condition: rule.Condition(j.Check), Status: RuleOK, Devices: f.Devices, Matches: f.Matches, Checked: r.Checked(),
 	}
 	if last != nil && last.Class != probe.OK {
 		s.Problem = last.Message

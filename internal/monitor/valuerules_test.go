@@ -57,13 +57,13 @@ func (h *home) config() *Config {
 	if err != nil {
 		h.Fatal(err)
 	}
-	o := probe.Options{Net: &dial.Options{Dial: h.dial}}
-	o.Identify = func(_ context.Context, m *probe.Match) (id, label string) {
+	o := compileOptions{Options: probe.Options{Net: &dial.Options{Dial: h.dial}}}
+	o.rule.Identify = func(_ context.Context, m *probe.Match) (id, label string) {
 		time.Sleep(time.Duration(h.slowness.Load()))
 		return "zigbee:" + m.Device, ""
 	}
 	for _, e := range c.probes {
-		if e.ready, err = probe.Compile(e.Check, o); err != nil {
+		if e.ready, e.tracker, err = o.compile(e.Check); err != nil {
 			h.Fatal(err)
 		}
 		e.run = e.ready.Run
@@ -228,7 +228,7 @@ func TestCrashAfterAFullDiskResolvesNothing(t *testing.T) {
 	inHome(t, detectors, func(h *home) {
 		h.publish("z/attic", `{"smoke":false}`)
 		h.expect(30 * time.Second)
-		file := h.Monitor.deviceFile("detectors")
+		file := h.Monitor.deviceFile("detectors").Name
 		if err := errors.Join(os.Remove(file), os.Mkdir(file, 0o700)); err != nil { // each write fails at its end
 			h.Fatal(err)
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/secret"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/monitor/spell"
+	"github.com/myelin-mqtt/myelin/internal/monitor/track"
 	"github.com/myelin-mqtt/myelin/internal/payload/reading"
 )
 
@@ -57,7 +58,7 @@ func ending(why probe.Reason, isTold bool, ended []probe.Match, others ...probe.
 }
 
 func aboutWatch(state string, a probe.Absence) Message {
-	a.State = probe.DeviceOffline
+	a.State = track.DeviceOffline
 	a.Since = morning(39)
 	return Message{State: state, Until: morning(60), Alert: Alert{Key: Key{"down", a.Device}, Severity: "critical", Absence: &a}}
 }

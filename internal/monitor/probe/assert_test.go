@@ -3,6 +3,7 @@ package probe
 import (
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"strconv"
 	"strings"
 	"testing"
@@ -64,27 +65,9 @@ func TestAssertions(t *testing.T) {
 	}
 }
 
-func TestFieldOfPlainText(t *testing.T) {
-	const source, want = `payload.state == "offline"`, `expected a JSON object for payload.state, but payload is the text "offline"`
-	a, err := newAssertion(source)
-	if err != nil {
-		t.Fatal(err)
-	}
-	offline, err := expression.NewCondition(source, state{}, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, unclear := (&Probe{offline: offline}).saysOffline("offline")
-	for _, err := range []error{a.check(&Facts{Payload: "offline"}, func(string) bool { return true }), unclear} {
-		if !strings.Contains(errorText(err), want) {
-			t.Errorf("got %v", err)
-		}
-	}
-}
-
 // TestNumbersAsText compares the numbers that devices send as text.
 func TestNumbersAsText(t *testing.T) {
-	f := &Facts{Text: "7", User: map[string]string{"volts": "5.0"}, Payload: decodePayload(`{
+	f := &Facts{Text: "7", User: map[string]string{"volts": "5.0"}, Payload: DecodePayload(`{
 		"v": "217.2", "n": 5, "a": "100", "b": " -2e1 ", "id": "007", "unit": "5 V",
 		"comma": "1,5", "state": "unavailable", "nan": "NaN", "list": ["1", "2"], "big": "9007199254740993"}`)}
 	for want, sources := range map[string][]string{
@@ -119,4 +102,27 @@ func errorText(err error) string {
 		return ""
 	}
 	return err.Error()
+}
+
+func TestStatesAreValues(t *testing.T) {
+	payload := `{"leak":true,"state":"OFF","text":"dry",`
+	for i := range maxValues {
+		payload += fmt.Sprintf(`"on%d":true,`, i)
+	}
+	r := compile(t, Check{Target: "mqtt://localhost"}).start(Occasion{})
+	r.noteBody([]byte(payload + `"z":7}`))
+	if v := r.Result.Values; v["payload.leak"] != 1 || v["payload.z"] != 7 || len(v) != maxValues {
+		t.Errorf("got %v, want the number and the first states", v)
+	}
+}
+
+func TestFieldOfPlainText(t *testing.T) {
+	const source, want = `payload.state == "offline"`, `expected a JSON object for payload.state, but payload is the text "offline"`
+	a, err := newAssertion(source)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := a.check(&Facts{Payload: "offline"}, func(string) bool { return true }); !strings.Contains(errorText(err), want) {
+		t.Errorf("got %v", err)
+	}
 }

@@ -133,5 +133,12 @@ type Check struct {
 	// Assert lists conditions that must be true after an otherwise successful run.
 	Assert []string `key:"assert"`
 
-	title string // see WithTitle
+	// ValueTitle is the name by which a stored rule calls its declared value. It is not a setting.
+	ValueTitle string
 }
+
+// KindValue is the kind of a rule.
+const KindValue = "value"
+
+// IsRule reports whether the probe judges the values of devices.
+func (c *Check) IsRule() bool { return c.Kind == KindValue }

@@ -2,7 +2,6 @@ package probe
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
 	"fmt"
 	"math"
@@ -14,7 +13,6 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/encryption"
-	"github.com/myelin-mqtt/myelin/internal/base/expression"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/readable"
 	"github.com/myelin-mqtt/myelin/internal/base/secret"
@@ -50,20 +48,8 @@ type Options struct {
 	// Discreet keeps data from the server out of the result, except for MQTT packets without their payload. Set it if
 	// the target comes from an untrusted source.
 	Discreet bool
-	// OneDevice, if set, makes a silence, online or value probe attribute every matching topic to the device of this
-	// name. DeviceID is its ID in the list of devices, for the matches of a rule.
-	OneDevice, DeviceID string
-	// Identify, if set, returns the ID of the device of a match, and a label that tells its value from others
-	// of the same name. Either may be empty.
-	Identify func(context.Context, *Match) (id, label string)
-	// Values, if set, gives a rule the values that came before it listened.
-	Values Values
-	// Declarations, if set, lets a rule judge declared values.
-	Declarations Declarations
-	// Users, if set, lets a rule use the roles and attributes of stored users.
-	Users Users
-	// Sight, if set, makes the probe ask this function for the state of OneDevice instead of connecting to a server.
-	Sight Sight
+	// Stateful implements the kind, if that is silence, online or value. It serves only one probe.
+	Stateful Stateful
 	// Claim, if set, is called before each CONNECT of a probe that has a ClientID.
 	Claim Claim
 }
@@ -77,6 +63,7 @@ type Probe struct {
 	Check // with defaults
 
 	kind        kind
+	stateful    Stateful // nil if the kind keeps no state
 	target      dial.Target
 	shown       string // target without secrets
 	claim       Claim  // may be nil
@@ -90,47 +77,21 @@ type Probe struct {
 	fixed       []byte // payload from a file
 	text        string // payload with placeholders
 	assertions  []*assertion
-	offline     *expression.Condition // for the kind online; nil for the default
-	discreet    bool                  // see Options
-	oneDevice   string                // see Options
-	sight       Sight                 // see Options
-	ownTopic    bool                  // the topic is unique to the run
-	asks        bool                  // the kind online publishes its message to ask the devices for their state
+	discreet    bool // see Options
+	ownTopic    bool // the topic is unique to the run
 	stamp       string
-	created     time.Time
 	device      *encryption.Device // nil: payloads are not encrypted
 	keysAt      atomic.Int64       // when the device asked for new keys, Unix time in ns
-
-	listener deviceListener // for the kinds silence, online and value
-
-	// For rules:
-	scope        string // identifies the values that the rule covers
-	deviceID     string // see Options
-	identify     func(context.Context, *Match) (id, label string)
-	known        Values
-	declarations Declarations // nil unless the rule may cover declared values
-	users        Users
-	reader       payloadReader
 }
 
 // Compile validates a Check and returns a Probe. The error is a fault.Faults that lists all problems. Each fault's
 // Where names a YAML field, such as qos or assert[2]. List indexes start at 0.
 func Compile(c Check, o Options) (*Probe, error) {
-	b := &builder{p: &Probe{Check: c, discreet: o.Discreet, oneDevice: o.OneDevice, sight: o.Sight, claim: o.Claim}, o: o}
-	b.p.deviceID = o.DeviceID
-	b.p.identify = o.Identify
-	b.p.users = o.Users
-	if c.Each == "" { // current values have no lists
-		b.p.known = o.Values
-	}
-	if c.Each == "" && (b.p.hasAnyField() || b.p.isDeclared()) {
-		b.p.declarations = o.Declarations
-	}
-	b.p.created = time.Now()
+	b := &builder{p: &Probe{Check: c, stateful: o.Stateful, discreet: o.Discreet, claim: o.Claim}, o: o}
 	b.stamp() // before the files are read
 	b.p.Target = cmp.Or(o.Target, c.Target)
 	b.protocol()
-	b.rule()
+	b.statefulKind()
 	b.target()
 	b.topics()
 	b.payload()
@@ -140,9 +101,6 @@ func Compile(c Check, o Options) (*Probe, error) {
 	b.conditions()
 	if len(b.faults) > 0 {
 		return nil, b.faults
-	}
-	if o.Sight != nil {
-		b.p.kind.run = watch
 	}
 	return b.p, nil
 }
@@ -195,12 +153,6 @@ func (b *builder) protocol() {
 	}
 	if p.Cut && (p.Kind != "qos" || p.qos == 0) {
 		b.fault("cut", "", "requires the kind qos with QoS 1 or 2, because QoS 0 allows losses")
-	}
-	if p.Kind == "silence" && p.Silent <= 0 {
-		b.fault("silent", "for example `silent: 10m`", "the kind silence requires the maximum time a device may be silent")
-	}
-	if p.Kind == "online" && p.Subscribe == "" && p.sight == nil {
-		b.fault("subscribe", "for example `subscribe: tele/+/LWT`", "the kind online requires the topic of the devices' state messages")
 	}
 	if p.Retained && (p.Kind != "subscribe" || p.Subscribe+p.Publish == "") {
 		b.fault("retained", "set `kind: subscribe` and the topic", "requires the kind subscribe and a topic to which others publish")
@@ -307,10 +259,9 @@ func sample(text string) string {
 // topics processes the topics and ensures that a run can recognize its own messages.
 func (b *builder) topics() {
 	p := b.p
-	p.asks = p.Kind == "online" && p.Publish != "" && p.Message+p.MessageJSON+p.MessageFile != ""
 	subscribe := checkFilter
-	if p.WatchesDevices() {
-		subscribe = checkDeviceFilter
+	if p.stateful != nil {
+		subscribe = p.stateful.CheckFilter
 	}
 	if p.Publish == "" && p.Subscribe != "" && !strings.ContainsAny(p.Subscribe, "+#") {
 		p.Publish = p.Subscribe
@@ -454,15 +405,6 @@ func (b *builder) timeouts() {
 // conditions compiles the assertions and checks that the kind provides their variables.
 func (b *builder) conditions() {
 	p := b.p
-	if p.Offline != "" {
-		var err error
-		const hint = "for example `offline: text == \"away\"` or `offline: payload.connected == false`"
-		if p.offline, err = expression.NewCondition(p.Offline, state{}, nil); err != nil {
-			b.fault("offline", hint, "%s: %v", p.Offline, err)
-		} else if p.Kind != "online" {
-			b.fault("offline", "", "requires the kind online")
-		}
-	}
 	for i, source := range p.Assert {
 		field := fmt.Sprintf("assert[%d]", i)
 		a, err := newAssertion(source)
@@ -471,7 +413,7 @@ func (b *builder) conditions() {
 			continue
 		}
 		for _, n := range a.Names() {
-			if p.kind.run != nil && !p.kind.has(n) {
+			if p.kind.about != "" && !p.kind.has(n) {
 				b.fault(field, "", "%s: the kind %s does not provide %s", source, p.Kind, n)
 			}
 		}

@@ -31,6 +31,7 @@ func TestWrongChecks(t *testing.T) {
 		{Check{Target: "mqtt://h", Kind: "http"}, "target: the kind http requires a URL with http:// or https://"},
 		{Check{Target: "mqtt://h", Kind: "tls"}, "target: the kind tls requires a URL with mqtts:// or wss://"},
 		{Check{Target: "mqtt://h", Publish: "a/+", Subscribe: "a/{nonse}"}, "publish: \"a/+\": "},
+		{Check{Target: "mqtt://h", Kind: "subscribe", Subscribe: "a/#/b"}, "subscribe: \"a/#/b\": "},
 		{Check{Target: "mqtt://h", Message: "a", Size: 3}, "message: set only one of message, message_file, message_json and size"},
 		{Check{Target: "mqtt://h", MessageJSON: `{"a": {b}}`}, "message_json: not valid JSON after replacing the placeholders"},
 		{Check{Target: "mqtt://h", Message: "ping", Publish: "a", Version: "3.1.1"}, "message: runs could not distinguish their messages"},
@@ -47,7 +48,7 @@ func TestWrongChecks(t *testing.T) {
 			Check{Target: "mqtt://h", KeepAlive: time.Millisecond, Cut: true},
 			"keep_alive: must be in whole seconds, at most 65535s\ncut: requires the kind qos with QoS 1 or 2, because QoS 0 allows losses",
 		},
-		{Check{Target: "mqtt://h", Kind: "silence"}, "silent: the kind silence requires the maximum time a device may be silent"},
+		{Check{Target: "mqtt://h", Kind: "silence"}, "kind: the kind silence is not available here"},
 		{
 			Check{Target: "mqtt://h", Kind: "connect", Assert: []string{"connect < 1s", "delivery < 1s"}},
 			"assert[1]: delivery < 1s: the kind connect does not provide delivery",
@@ -103,9 +104,11 @@ func TestDocumented(t *testing.T) {
 	}
 }
 
+func withoutOptions(c Check) (*Probe, error) { return Compile(c, Options{}) }
+
 // TestListOfOne checks that a single value is accepted in place of a list.
 func TestListOfOne(t *testing.T) {
-	p, err := Read("p.yaml", []byte("target: mqtt://localhost\nassert: connect < 1s\n"), Options{})
+	p, err := Read("p.yaml", []byte("target: mqtt://localhost\nassert: connect < 1s\n"), withoutOptions)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -117,14 +120,14 @@ func TestListOfOne(t *testing.T) {
 // TestQuotedValues checks that quotes do not change the meaning of a number or a boolean.
 func TestQuotedValues(t *testing.T) {
 	if _, err := Read("p.yaml", []byte("\uFEFFtarget: mqtt://localhost\nqos: '1'\ncut: True\ninsecure: 'false'\nkind: qos\n"),
-		Options{}); err != nil {
+		withoutOptions); err != nil {
 		t.Error(err)
 	}
-	if _, err := Read("p.yaml", []byte("target: mqtt://localhost\nqos: 'one'\n"), Options{}); err == nil ||
+	if _, err := Read("p.yaml", []byte("target: mqtt://localhost\nqos: 'one'\n"), withoutOptions); err == nil ||
 		!strings.Contains(err.Error(), "p.yaml:2: qos: expected a number") {
 		t.Error(err)
 	}
-	if _, err := Read("p.yaml", []byte("target: mqtt://localhost # K\xFCche\n"), Options{}); err == nil ||
+	if _, err := Read("p.yaml", []byte("target: mqtt://localhost # K\xFCche\n"), withoutOptions); err == nil ||
 		!strings.Contains(err.Error(), "p.yaml:1: it is not UTF-8") {
 		t.Error(err)
 	}

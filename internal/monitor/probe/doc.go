@@ -1,5 +1,6 @@
 // Package probe runs a single synthetic check of an MQTT service from a user's perspective. It reports the duration
-// of each phase, or what failed and where. Schedules and history are in package monitor.
+// of each phase, or what failed and where. Schedules and history are in package monitor. The kinds that
+// remember devices between their runs are in packages rule and watch; see stateful.go.
 //
 // A Check (check.go) is the configuration of a probe. Compile (compile.go) validates it and returns a Probe, whose
 // Run method (run.go) returns a Result (result.go). Each kind of probe is a function in the table in kinds.go, with

@@ -110,9 +110,9 @@ func (r *Run) encrypt(m *packet.Message, seal func(*encryption.Device, string, [
 	return &x, nil
 }
 
-// decrypt returns a received message with its payload decrypted. If decryption fails, it returns the original message
+// Decrypt returns a received message with its payload decrypted. If decryption fails, it returns the original message
 // and the error.
-func (p *Probe) decrypt(m *packet.Publish) (*packet.Publish, error) {
+func (p *Probe) Decrypt(m *packet.Publish) (*packet.Publish, error) {
 	if p.device == nil {
 		return m, nil
 	}
@@ -130,8 +130,8 @@ func (p *Probe) decrypt(m *packet.Publish) (*packet.Publish, error) {
 	return packet.NewPublish(x, 0)
 }
 
-// undecryptable converts a decryption error into a failure with a hint.
-func (r *Run) undecryptable(err error) error {
+// Undecryptable converts a decryption error into a failure with a hint.
+func Undecryptable(err error) error {
 	f := &failure{class: FailResponse, text: err.Error()}
 	switch {
 	case errors.Is(err, encryption.ErrNoKey):

@@ -27,6 +27,9 @@ func (f *failure) Error() string { return f.text }
 // Hint suggests what to do, or is empty.
 func (f *failure) Hint() string { return f.hint }
 
+// Fail returns the error with which a kind ends a run. hint may be empty.
+func Fail(c Class, text, hint string) error { return &failure{c, text, hint} }
+
 // fail returns a failure of the current phase.
 func (r *Run) fail(c Class, format string, args ...any) error {
 	return &failure{class: c, text: fmt.Sprintf(format, args...)}

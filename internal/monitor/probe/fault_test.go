@@ -336,19 +336,6 @@ func TestFaults(t *testing.T) {
 			},
 		},
 		{
-			"silence, subscription refused", Check{Kind: "silence", Subscribe: "home/+", Silent: time.Minute},
-			Total, suback(packet.NotAuthorized), expectedFault{
-				FailRefused, Subscribe, `SUBACK: Not authorized \(0x87\)`, packet.NotAuthorized,
-			},
-		},
-		{
-			"a silent device", Check{
-				Kind: "silence", Subscribe: "home/+", Silent: time.Millisecond, Listen: 10 * time.Millisecond, Devices: []string{"heater"},
-			}, Total, faulty.Lose(true, packet.PINGRESP), expectedFault{
-				FailTimeout, Response, "1 of 1 devices silent for more than 1ms: heater", 0,
-			},
-		},
-		{
 			"no answer", Check{Kind: "request"}, Response, faulty.Lose(true, packet.PINGRESP),
 			expectedFault{FailTimeout, Response, "a message did not arrive within 1s", 0},
 		},

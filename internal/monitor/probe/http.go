@@ -26,13 +26,13 @@ func runHTTP(ctx context.Context, r *Run) error {
 		return err
 	}
 	defer c.Close()
-	r.enter(Response)
+	r.Enter(Response)
 	begin := time.Now()
-	_ = c.SetDeadline(begin.Add(r.limit(Response))) // cannot fail for a new connection
+	_ = c.SetDeadline(begin.Add(r.Limit(Response))) // cannot fail for a new connection
 	defer context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Unix(1, 0)) })()
 	a, body, err := exchangeHTTP(c, q)
 	if e, ok := err.(net.Error); ok && e.Timeout() {
-		return &raw.FaultError{Text: fmt.Sprintf("the answer did not arrive within %v", r.limit(Response)), Late: true}
+		return &raw.FaultError{Text: fmt.Sprintf("the answer did not arrive within %v", r.Limit(Response)), Late: true}
 	}
 	if err != nil {
 		return fmt.Errorf("HTTP: %w", err)

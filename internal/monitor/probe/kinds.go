@@ -9,9 +9,9 @@ import (
 // kind is a kind of probe.
 type kind struct {
 	about  string
-	run    func(context.Context, *Run) error
-	phases []Phase  // in addition to connecting, DISCONNECT and the total
-	names  []string // additional variables for assertions
+	run    func(context.Context, *Run) error // nil if a Stateful implements the kind
+	phases []Phase                           // in addition to connecting, DISCONNECT and the total
+	names  []string                          // additional variables for assertions
 	// needsSettings is true if a Check of this kind needs settings that are specific to the kind.
 	needsSettings bool
 }
@@ -96,21 +96,18 @@ func kinds() map[string]kind {
 		},
 		"silence": {
 			about:         "check that each device under a wildcard sends messages in time",
-			run:           silence,
 			phases:        []Phase{Subscribe},
 			names:         []string{"devices", "granted_qos"},
 			needsSettings: true,
 		},
 		KindValue: {
 			about:         "alert when a device's value crosses a limit, has a certain state, or is not updated",
-			run:           value,
 			phases:        []Phase{Subscribe},
 			names:         []string{"granted_qos"},
 			needsSettings: true,
 		},
 		"online": {
 			about:         "check that each device's retained state message reports it as online",
-			run:           online,
 			phases:        []Phase{Subscribe},
 			names:         []string{"devices", "granted_qos"},
 			needsSettings: true,

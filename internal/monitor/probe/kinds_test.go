@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -138,15 +139,26 @@ func TestTLS(t *testing.T) {
 	}
 }
 
-// TestNeedsSettings checks that a Check with nothing but its kind is valid, except for the kinds that need settings.
-func TestNeedsSettings(t *testing.T) {
-	for _, kind := range Kinds() {
-		p, err := Compile(Check{Kind: kind, Target: "mqtts://broker.example"}, Options{})
-		if err == nil {
-			p.Close()
+// TestRetainedMessage: a probe judges the message that is retained, whatever else comes.
+func TestRetainedMessage(t *testing.T) {
+	address := startBroker(t, broker.Options{})
+	c := Check{
+		Kind: "subscribe", Retained: true, Target: address, Subscribe: "boiler/config",
+		Assert: []string{"payload.max < 70"}, Timeouts: map[Phase]time.Duration{Response: 100 * time.Millisecond},
+	}
+	if r := once(t, c); r.Class != FailTimeout || !strings.Contains(r.Hint, "retained") {
+		t.Errorf("without a message: %+v", r)
+	}
+	c.Timeouts = map[Phase]time.Duration{Response: 30 * time.Second}
+	boiler := startHeater(t, address)
+	for payload, want := range map[string]Class{`{"max": 60}`: OK, `{"max": 90}`: FailAssertion} {
+		if _, err := boiler.Publish(t.Context(), &client.Message{
+			Topic: "boiler/config", Payload: []byte(payload), QoS: 1, Retain: true,
+		}); err != nil {
+			t.Fatal(err)
 		}
-		if (err != nil) != NeedsSettings(kind) {
-			t.Errorf("%s: needs settings: %v, compiled: %v", kind, NeedsSettings(kind), err)
+		if r := once(t, c); r.Class != want {
+			t.Errorf("%s: got %+v, want the class %v", payload, r, want)
 		}
 	}
 }

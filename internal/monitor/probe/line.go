@@ -57,8 +57,8 @@ func establish[C any](ctx context.Context, r *Run, open func(context.Context) (C
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	r.enter(TCP)
-	timer := time.AfterFunc(r.limit(TCP), func() { cancel(context.DeadlineExceeded) })
+	r.Enter(TCP)
+	timer := time.AfterFunc(r.Limit(TCP), func() { cancel(context.DeadlineExceeded) })
 	defer timer.Stop()
 	r.client.Net.Phase = func(e dial.Event) {
 		r.event(e)
@@ -67,8 +67,8 @@ func establish[C any](ctx context.Context, r *Run, open func(context.Context) (C
 		}
 		timer.Stop()
 		if next, more := r.after(e.Phase); more {
-			r.enter(next)
-			timer.Reset(r.limit(next))
+			r.Enter(next)
+			timer.Reset(r.Limit(next))
 		}
 	}
 	c, err = open(ctx)
@@ -106,8 +106,8 @@ func (r *Run) resolve(ctx context.Context) error {
 	}
 	address := t.Path
 	if t.Scheme != "unix" {
-		r.enter(DNS)
-		limited, cancel := context.WithTimeout(ctx, r.limit(DNS))
+		r.Enter(DNS)
+		limited, cancel := context.WithTimeout(ctx, r.Limit(DNS))
 		defer cancel()
 		o.Phase = r.event
 		all, err := t.Resolve(limited, o)

@@ -11,7 +11,7 @@ import (
 func Own(c Check, check func(context.Context) error) *Probe {
 	return &Probe{Check: c, shown: c.Target, kind: kind{run: func(ctx context.Context, r *Run) error {
 		r.Result.Version = ""
-		r.enter(Total)
+		r.Enter(Total)
 		if err := check(ctx); err != nil {
 			return &failure{class: FailAssertion, text: err.Error(), hint: fault.Of(err)[0].Hint}
 		}

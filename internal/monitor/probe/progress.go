@@ -43,8 +43,8 @@ func (p *Progress) update(r *Run) {
 	p.result.Values = nil // the run still changes them
 }
 
-// enter begins a phase.
-func (r *Run) enter(p Phase) {
+// Enter begins a phase.
+func (r *Run) Enter(p Phase) {
 	r.phase = p
 	r.progress.update(r)
 }

@@ -21,7 +21,7 @@ func runQoS(ctx context.Context, r *Run) error {
 	if r.Cut {
 		k = packet.Connect{ClientID: r.client.NewID(), SessionExpiry: sessionExpiry}
 	}
-	sub, err := r.subscriber(ctx, k, r.filter())
+	sub, err := r.subscriber(ctx, k, r.Filter())
 	if err != nil {
 		return err
 	}
@@ -47,16 +47,16 @@ func runQoS(ctx context.Context, r *Run) error {
 		begin, end, failed = flood(ctx, pub, messages, &size)
 		over.Store(failed != nil)
 	})
-	r.enter(Delivery)
+	r.Enter(Delivery)
 	if r.Cut {
 		sub, err = r.cut(ctx, t, sub, k, over.Load)
 	}
 	if err == nil {
-		err = r.gather(ctx, t, r.limit(Delivery), func() bool { return t.complete() || over.Load() }, sub)
+		err = r.gather(ctx, t, r.Limit(Delivery), func() bool { return t.complete() || over.Load() }, sub)
 	}
 	wg.Wait()
 	if failed != nil {
-		r.enter(Publish)
+		r.Enter(Publish)
 		return failed
 	}
 	r.Result.PublishBytes = size
@@ -76,7 +76,7 @@ func runQoS(ctx context.Context, r *Run) error {
 func (r *Run) cut(ctx context.Context, t *tally, sub *raw.Conn, k packet.Connect, over func() bool) (*raw.Conn, error) {
 	sub.Unreleased = map[uint16]bool{}
 	half := func() bool { return t.received >= len(t.seen)/2 || over() }
-	if err := r.gather(ctx, t, r.limit(Delivery), half, sub); err != nil {
+	if err := r.gather(ctx, t, r.Limit(Delivery), half, sub); err != nil {
 		return nil, err
 	}
 	sub.Timeout = r.quiet()
@@ -95,6 +95,6 @@ func (r *Run) resume(ctx context.Context, k packet.Connect, unreleased map[uint1
 	if !c.Connack.SessionPresent && c.Version > packet.V31 { // 3.1 does not report it
 		return nil, r.fail(FailResponse, "the server has lost the session")
 	}
-	r.enter(Delivery)
+	r.Enter(Delivery)
 	return c, nil
 }

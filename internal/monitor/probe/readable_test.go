@@ -11,7 +11,7 @@ func TestAMatchIsReadable(t *testing.T) {
 	const zigbee = "zigbee2mqtt/hall"
 	key := reading.DeclaredField("value", "shed")
 	for want, m := range map[string]Match{
-		"Door is open":                   {Device: "Shed", Key: key, Words: "Shed_door_state_simple is open", class: "door"},
+		"Door is open":                   {Device: "Shed", Key: key, Words: "Shed_door_state_simple is open", Class: "door"},
 		"Solar power is 9, above 5":      {Device: "solar", Field: "solar_power", Words: "solar_power is 9, above 5"},
 		"Battery is low":                 {Field: "battery_low", Words: "battery_low is true"},
 		"Gas was detected":               {Field: "gas", Value: "true", Words: "gas has been true"},
@@ -24,7 +24,7 @@ func TestAMatchIsReadable(t *testing.T) {
 		"Soil moisture has not been updated for an hour": {Words: "no soil_moisture has come for an hour"},
 
 		"Leak detected":    {Topic: zigbee, Field: "water_leak", Value: "true", Words: "water_leak is true"},
-		endRule:            {Words: endRule, Until: time.Now()},
+		RuleChanged:        {Words: RuleChanged, Until: time.Now()},
 		"a value has come": {Words: "a value has come", Until: time.Now()},
 	} {
 		if got := m.Readable(); got != want {
@@ -39,17 +39,8 @@ func TestAnAlarmNamesItsSensorIfItsDeviceHasSeveral(t *testing.T) {
 	if got, want := m.Readable(), "Smoke detected (Above the boiler)"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	m.class = "smoke" // it is the only one
+	m.Class = "smoke" // it is the only one
 	if got, want := m.Readable(), "Smoke detected"; got != want {
 		t.Errorf("got %q, want %q", got, want)
-	}
-}
-
-func TestAMoistureSensorIsWetAndNoLeak(t *testing.T) {
-	p := &Probe{Check: Check{Field: []string{AnyField}, Is: IsAlarm}}
-	o := &observation{Device: "garden", Field: reading.DeclaredField("water_leak", "rain"), Title: "Rain", Bad: "on"}
-	m := Match{Device: o.Device, Key: o.Field, Value: o.Bad, Words: p.badWords(o), class: "water_leak"}
-	if got, want := m.Words+"; "+m.Readable(), "Rain is wet; Water detected (Rain)"; got != want || m.Hazard() != reading.Leak {
-		t.Errorf("got %q with the hazard %q, want %q with that of a leak", got, m.Hazard(), want)
 	}
 }

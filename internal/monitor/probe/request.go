@@ -12,7 +12,7 @@ import (
 // the command carries a response topic and correlation data. If a device ignores these properties, the first message
 // that matches Check.Subscribe counts as the answer.
 func request(ctx context.Context, r *Run) error {
-	filter := r.filter()
+	filter := r.Filter()
 	m := r.message()
 	c, err := r.subscriber(ctx, packet.Connect{CleanStart: true}, filter)
 	if err != nil {

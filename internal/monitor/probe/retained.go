@@ -30,7 +30,7 @@ func retained(ctx context.Context, r *Run) error {
 	if _, err := r.publish(ctx, c, m); err != nil {
 		return err
 	}
-	if err := r.subscribe(ctx, c, r.filter()); err != nil {
+	if err := r.subscribe(ctx, c, r.Filter()); err != nil {
 		return err
 	}
 	p, err := r.await(ctx, c, Delivery, c.Wrote, func(p *packet.Publish) bool { return p.Retain() && string(p.Topic()) == m.Topic })

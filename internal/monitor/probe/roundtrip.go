@@ -9,7 +9,7 @@ import (
 // roundtrip runs a probe of the kind "roundtrip". It subscribes, publishes a message and receives it on the same
 // connection.
 func roundtrip(ctx context.Context, r *Run) error {
-	c, err := r.subscriber(ctx, packet.Connect{CleanStart: true}, r.filter())
+	c, err := r.subscriber(ctx, packet.Connect{CleanStart: true}, r.Filter())
 	if err != nil {
 		return err
 	}

@@ -50,6 +50,8 @@ type Run struct {
 	tls     *tls.ConnectionState // from the first connection
 	// progress receives updates during the run. It may be nil.
 	progress *Progress
+
+	wantsRetainFlags bool // see OpenListener
 }
 
 // maxPackets is the maximum number of packets kept for a run: half from its beginning and half from its end.
@@ -98,7 +100,7 @@ func (p *Probe) run(ctx context.Context, o Occasion) Result {
 	}
 	r.figures()
 	if err == nil {
-		r.enter(Total)
+		r.Enter(Total)
 		err = r.checkAssertions()
 	}
 	if err != nil {
@@ -118,7 +120,11 @@ func (p *Probe) run(ctx context.Context, o Occasion) Result {
 }
 
 // Close closes connections that a probe keeps between runs. No run may be in progress.
-func (p *Probe) Close() { p.listener.close() }
+func (p *Probe) Close() {
+	if p.stateful != nil {
+		p.stateful.Close()
+	}
+}
 
 // start creates a run.
 func (p *Probe) start(o Occasion) *Run {
@@ -193,6 +199,7 @@ func (r *Run) figures() {
 	f.Lost = s.Lost
 	f.Duplicated = s.Duplicated
 	f.Disordered = s.Disordered
+	f.Devices = int(s.Values["devices"])
 	f.Values = s.Values
 	for p, to := range f.phases() {
 		*to, _ = s.Took(p)

@@ -10,7 +10,7 @@ import (
 // reconnects, and checks that the server has queued every message.
 func session(ctx context.Context, r *Run) error {
 	k := packet.Connect{ClientID: r.client.NewID(), SessionExpiry: sessionExpiry}
-	sub, err := r.subscriber(ctx, k, r.filter())
+	sub, err := r.subscriber(ctx, k, r.Filter())
 	if err != nil {
 		return err
 	}
@@ -31,7 +31,7 @@ func session(ctx context.Context, r *Run) error {
 		return err
 	}
 	begin := sub.Wrote
-	if err := r.gather(ctx, t, r.limit(Delivery), t.complete, sub); err != nil {
+	if err := r.gather(ctx, t, r.Limit(Delivery), t.complete, sub); err != nil {
 		return err
 	}
 	if err := r.settle(ctx, t, begin, sub); err != nil {

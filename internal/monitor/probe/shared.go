@@ -12,7 +12,7 @@ import (
 func shared(ctx context.Context, r *Run) error {
 	var members []*raw.Conn
 	for range 2 {
-		c, err := r.subscriber(ctx, packet.Connect{CleanStart: true}, "$share/"+r.nonce+"/"+r.filter())
+		c, err := r.subscriber(ctx, packet.Connect{CleanStart: true}, "$share/"+r.nonce+"/"+r.Filter())
 		if err != nil {
 			return err
 		}
@@ -27,8 +27,8 @@ func shared(ctx context.Context, r *Run) error {
 	if err != nil {
 		return err
 	}
-	r.enter(Delivery)
-	if err := r.gather(ctx, t, r.limit(Delivery), t.complete, members...); err != nil {
+	r.Enter(Delivery)
+	if err := r.gather(ctx, t, r.Limit(Delivery), t.complete, members...); err != nil {
 		return err
 	}
 	if err := r.settle(ctx, t, begin, members...); err != nil {

@@ -31,13 +31,13 @@ func (r *Run) marks() []packet.UserProperty {
 
 // begin starts a phase and its timeout on the connection.
 func (r *Run) begin(c *raw.Conn, p Phase) {
-	r.enter(p)
+	r.Enter(p)
 	c.Since = time.Now()
-	c.Timeout = r.limit(p)
+	c.Timeout = r.Limit(p)
 }
 
-// limit returns the timeout of a phase.
-func (r *Run) limit(p Phase) time.Duration {
+// Limit returns the timeout of a phase.
+func (r *Run) Limit(p Phase) time.Duration {
 	return cmp.Or(r.Timeouts[p], phaseTimeout)
 }
 
@@ -50,13 +50,8 @@ func (r *Run) span(p Phase, begin, end time.Time) {
 	}
 }
 
-// filter returns the filter for subscribing. A rule on a declared value listens where that is declared now.
-func (r *Run) filter() string {
-	if r.declarations != nil && r.isDeclared() {
-		return cmp.Or(r.declarations.TopicOf(r.Field[0]), r.Subscribe)
-	}
-	return r.placeholders.Replace(r.Subscribe)
-}
+// Filter returns the filter for subscribing.
+func (r *Run) Filter() string { return r.placeholders.Replace(r.Subscribe) }
 
 // subscriber connects and subscribes.
 func (r *Run) subscriber(ctx context.Context, k packet.Connect, filter string) (*raw.Conn, error) {
@@ -71,7 +66,7 @@ func (r *Run) subscriber(ctx context.Context, k packet.Connect, filter string) (
 func (r *Run) subscribe(ctx context.Context, c *raw.Conn, filter string) error {
 	r.begin(c, Subscribe)
 	options := packet.SubOptions(r.qos)
-	if r.seesRetainFlags(c) {
+	if r.wantsRetainFlags && c.Version == packet.V5 {
 		options |= packet.RetainAsPublished
 	}
 	codes, err := c.SubscribeAs(ctx, packet.Subscribe{Filters: []packet.Subscription{{Filter: filter, Options: options}}})
@@ -157,7 +152,7 @@ func (r *Run) checkPayload(what string, got, want []byte) error {
 	switch {
 	case bytes.Equal(got, want):
 		return nil
-	case r.discreet || r.device != nil:
+	case r.HidesPayloads():
 		return r.fail(FailResponse, "%s", what)
 	}
 	return r.fail(FailResponse, "%s: received %.40q of %d bytes instead of %.40q of %d", what, got, len(got), want, len(want))
@@ -188,10 +183,10 @@ func (r *Run) await(ctx context.Context, c *raw.Conn, ph Phase, since time.Time,
 		if err := c.Acknowledge(ctx, p); err != nil {
 			return nil, err
 		}
-		p, err = r.decrypt(p)
+		p, err = r.Decrypt(p)
 		if !at.Before(c.Since) && want(p) {
 			if err != nil {
-				return nil, r.undecryptable(err)
+				return nil, Undecryptable(err)
 			}
 			r.note(p)
 			r.span(ph, since, at)
@@ -220,9 +215,9 @@ func (r *Run) marked(p *packet.Publish) bool {
 }
 
 const (
-	// longJSON is the maximum size of a payload that is parsed as JSON, and maxValues the maximum number of values
+	// MaxJSON is the maximum size of a payload that is parsed as JSON, and maxValues the maximum number of values
 	// kept from it.
-	longJSON  = 256 << 10
+	MaxJSON   = 256 << 10
 	maxValues = 50
 )
 
@@ -243,16 +238,16 @@ func (r *Run) noteBody(b []byte) {
 	r.Result.SubscribeBytes += len(b)
 	f.Size = len(b)
 	f.Text = string(b)
-	f.Payload = decodePayload(f.Text)
+	f.Payload = DecodePayload(f.Text)
 	if r.device == nil {
 		r.values("payload", f.Payload, 0, false) // first, so that states cannot take the room of numbers
 		r.values("payload", f.Payload, 0, true)
 	}
 }
 
-// decodePayload returns the value of a payload that is JSON, and otherwise its text.
-func decodePayload(text string) (v any) {
-	if len(text) > longJSON || json.Unmarshal([]byte(text), &v) != nil {
+// DecodePayload returns the value of a payload that is JSON, and otherwise its text.
+func DecodePayload(text string) (v any) {
+	if len(text) > MaxJSON || json.Unmarshal([]byte(text), &v) != nil {
 		return text
 	}
 	return v
@@ -282,9 +277,9 @@ const closeWait = time.Second
 
 // disconnect sends DISCONNECT and measures how long the server takes to close the connection.
 func (r *Run) disconnect(ctx context.Context, c *raw.Conn) error {
-	r.enter(Disconnect)
+	r.Enter(Disconnect)
 	c.Since = time.Now()
-	c.Timeout = min(closeWait, r.limit(Disconnect))
+	c.Timeout = min(closeWait, r.Limit(Disconnect))
 	if err := c.Send(ctx, &packet.Disconnect{}); err != nil {
 		return err
 	}

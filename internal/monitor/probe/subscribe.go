@@ -16,7 +16,7 @@ func subscribe(ctx context.Context, r *Run) error {
 	if r.Retained && r.client.NoRetain {
 		return r.fail(FailResponse, "the server does not support retained messages")
 	}
-	if err := r.subscribe(ctx, c, r.filter()); err != nil {
+	if err := r.subscribe(ctx, c, r.Filter()); err != nil {
 		return err
 	}
 	begin := c.At

@@ -87,7 +87,7 @@ func (r *Run) gather(ctx context.Context, t *tally, idleLimit time.Duration, eno
 			err := c.Each(ctx, func(p *packet.Publish) bool {
 				r.Result.SubscribeBytes += len(p.Payload())
 				idle = time.Now()
-				if p, err := r.decrypt(p); err != nil {
+				if p, err := r.Decrypt(p); err != nil {
 					t.refuse(err)
 				} else {
 					t.add(p, c.At)

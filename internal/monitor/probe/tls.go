@@ -22,7 +22,7 @@ func runTLS(ctx context.Context, r *Run) error {
 	}
 	old.TLS.MinVersion = tls.VersionTLS10
 	old.TLS.MaxVersion = tls.VersionTLS11
-	limited, cancel := context.WithTimeout(ctx, r.limit(TLS))
+	limited, cancel := context.WithTimeout(ctx, r.Limit(TLS))
 	defer cancel()
 	obsolete := 0.0
 	if c, err := r.client.Dial(limited, old); err == nil {

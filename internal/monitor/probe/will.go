@@ -10,7 +10,7 @@ import (
 
 // will runs a probe of the kind "will". It aborts a client's connection and waits for the client's will message.
 func will(ctx context.Context, r *Run) error {
-	sub, err := r.subscriber(ctx, packet.Connect{CleanStart: true}, r.filter())
+	sub, err := r.subscriber(ctx, packet.Connect{CleanStart: true}, r.Filter())
 	if err != nil {
 		return err
 	}

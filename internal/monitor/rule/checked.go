@@ -1,43 +1,37 @@
-package probe
+package rule
 
-import "hash/fnv"
+import (
+	"hash/fnv"
+
+	"github.com/myelin-mqtt/myelin/internal/monitor/track"
+)
 
 // checkedDevices counts the devices whose values a rule has judged. A rule keeps no entry for a good value, so this is
 // all that it knows about most devices. It holds only hashes of their names.
-type checkedDevices struct {
-	scope  string // the Probe.scope to which they belong
-	hashes map[uint64]struct{}
-}
+type checkedDevices map[uint64]struct{}
 
 // Checked returns the number of devices whose values the rule has judged since it was started or changed.
-func (p *Probe) Checked() int {
-	t := &p.listener.table
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.rule.checked.scope != p.scope {
-		return 0
-	}
-	return len(t.rule.checked.hashes)
+func (r *Rule) Checked() int {
+	r.Lock()
+	defer r.Unlock()
+	return len(r.checked)
 }
 
 // checkedName returns the name of the device of a value.
-func (p *Probe) checkedName(s *valueSample) string {
+func (r *Rule) checkedName(s *valueSample) string {
 	if s.Device != "" {
 		return s.Device
 	}
-	return p.deviceOf(s.Topic)
+	return r.deviceOf(s.Topic)
 }
 
-func (c *checkedDevices) add(scope, device string) {
-	if c.hashes == nil || c.scope != scope {
-		*c = checkedDevices{scope, map[uint64]struct{}{}}
-	}
-	if len(c.hashes) < maxDevices {
-		c.hashes[hashOfDevice(device)] = struct{}{}
+func (c checkedDevices) add(device string) {
+	if len(c) < track.MaxDevices {
+		c[hashOfDevice(device)] = struct{}{}
 	}
 }
 
-func (c *checkedDevices) remove(device string) { delete(c.hashes, hashOfDevice(device)) }
+func (c checkedDevices) remove(device string) { delete(c, hashOfDevice(device)) }
 
 func hashOfDevice(name string) uint64 {
 	h := fnv.New64a()

@@ -1,10 +1,12 @@
-package probe
+package rule
 
 import (
 	"cmp"
 	"slices"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/track"
 	"github.com/myelin-mqtt/myelin/internal/payload/reading"
 )
 
@@ -40,122 +42,106 @@ type Declarations interface {
 const WholeHome = "#"
 
 // isDeclared reports whether the rule is about one declared value.
-func (c *Check) isDeclared() bool { return len(c.Field) == 1 && reading.IsDeclared(c.Field[0]) }
+func (c *settings) isDeclared() bool { return len(c.Field) == 1 && reading.IsDeclared(c.Field[0]) }
 
-func (p *Probe) coversDeclared(field string) bool {
-	return p.covers(reading.Quantity{Field: field}, "")
+func (r *Rule) coversDeclared(field string) bool {
+	return r.covers(reading.Quantity{Field: field}, "")
 }
 
 // readDeclared returns the declared values in a message that the rule covers.
-func (p *Probe) readDeclared(topic string, payload []byte) []reading.Reading {
-	if p.declarations == nil {
+func (r *Rule) readDeclared(topic string, payload []byte) []reading.Reading {
+	if r.Declarations == nil {
 		return nil
 	}
-	return slices.DeleteFunc(p.declarations.Read(topic, payload, p.coversDeclared), func(v reading.Reading) bool { return v.Text == "" })
+	return slices.DeleteFunc(r.Declarations.Read(topic, payload, r.coversDeclared), func(v reading.Reading) bool { return v.Text == "" })
 }
 
 // distrusts reports whether a rule that selects values by their meaning must not go by the name of this one.
-func (p *Probe) distrusts(v *reading.Reading) bool {
-	if p.declarations == nil || !p.hasAnyField() || reading.IsDeclared(v.Field) {
+func (r *Rule) distrusts(v *reading.Reading) bool {
+	if r.Declarations == nil || !r.hasAnyField() || reading.IsDeclared(v.Field) {
 		return false
 	}
-	mayBeVolts := p.Subscribe == WholeHome && v.IsLowBattery(true) && !v.IsLowBattery(p.declarations.ListedName(v.Topic) != "")
-	return mayBeVolts || p.declarations.Replaces(v)
+	mayBeVolts := r.Subscribe == WholeHome && v.IsLowBattery(true) && !v.IsLowBattery(r.Declarations.ListedName(v.Topic) != "")
+	return mayBeVolts || r.Declarations.Replaces(v)
 }
 
 // endPulse notes the good value of an entry whose bad value has ended by itself. d may be nil.
-func (p *Probe) endPulse(t *deviceTable, d *device, now time.Time) {
-	if d == nil || p.declarations == nil || p.Silent > 0 || d.Value.Over || d.Value.GoodAt != 0 {
+func (r *Rule) endPulse(d *entry, now time.Time) {
+	if d == nil || r.Declarations == nil || r.Silent > 0 || d.Over || d.GoodAt != 0 {
 		return
 	}
-	text, since := p.declarations.TextAt(d.Value.Field, d.Value.Bad, time.UnixMilli(d.Heard), now)
-	if text != d.Value.Bad && p.judgeText(text) == good {
-		p.noteGood(t, d, text, since)
+	text, since := r.Declarations.TextAt(d.Field, d.Bad, time.UnixMilli(d.Heard), now)
+	if text != d.Bad && r.judgeText(text) == good {
+		r.noteGood(d, text, since)
 	}
 }
 
 // describe returns a value in the words of the page.
-func (p *Probe) describe(o *observation, text string) string {
-	if p.declarations == nil || p.Is == IsAlarm { // badWords names the hazard
-		return o.describe(text)
+func (r *Rule) describe(d *entry, text string) string {
+	if r.Declarations == nil || r.Is == IsAlarm { // badWords names the hazard
+		return d.describe(text)
 	}
-	return cmp.Or(p.declarations.Meaning(o.Field, text), o.describe(text))
-}
-
-// leaveFormerTopic ends the connection if the rule's declared value has moved to another topic.
-func (r *Run) leaveFormerTopic() {
-	if !r.isDeclared() {
-		return
-	}
-	filter := r.filter()
-	e := &r.Probe.listener
-	e.mu.Lock()
-	hasMoved := e.running && e.filter != filter
-	e.mu.Unlock()
-	if hasMoved {
-		e.close()
-	}
+	return cmp.Or(r.Declarations.Meaning(d.Field, text), d.describe(text))
 }
 
 // followDeclarations judges the values that came before their declarations were read, and ends the entries that the
 // declarations no longer support. It returns an error if the rule's only value is not declared any more.
-func (r *Run) followDeclarations(t *deviceTable, now time.Time) error {
-	if r.declarations == nil {
+func (r *run) followDeclarations(now time.Time) error {
+	if r.Declarations == nil {
 		return nil
 	}
 	filter := r.filter()
-	t.mu.Lock()
-	after := t.rule.declarations
-	t.mu.Unlock()
-	known, revision := r.declarations.Known(after, r.coversDeclared)
+	r.Lock()
+	after := r.revision
+	r.Unlock()
+	known, revision := r.Declarations.Known(after, r.coversDeclared)
 	if revision == 0 {
 		return nil
 	}
-	began := r.declarations.Began()
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.rule.declarations = revision
+	began := r.Declarations.Began()
+	r.Lock()
+	defer r.Unlock()
+	r.revision = revision
 	for _, v := range known {
-		if isDevice(filter, v.Topic) && !t.hasHeard(&v) && !t.rule.past.isStale(&v) {
-			r.noteValue(t, &v.Reading, now, true)
+		if track.IsDevice(filter, v.Topic) && !r.hasHeard(&v) && !r.past.isStale(&v) {
+			r.noteValue(&v.Reading, now, true)
 		}
 	}
-	for _, d := range t.all {
-		o := d.Value
-		isMissing := reading.IsDeclared(o.Field) && r.declarations.TopicOf(o.Field) == ""
-		o.wasDeclared = o.wasDeclared || !isMissing
-		isUnknown := o.Matched && !o.wasDeclared && max(d.Heard, d.Away) < began.UnixMilli() // older than this node
+	for _, d := range r.All {
+		isMissing := reading.IsDeclared(d.Field) && r.Declarations.TopicOf(d.Field) == ""
+		d.wasDeclared = d.wasDeclared || !isMissing
+		isUnknown := d.Matched && !d.wasDeclared && max(d.Heard, d.Away) < began.UnixMilli() // older than this node
 		isRemoved := isMissing && !isUnknown
-		if isRemoved || r.distrusts(&reading.Reading{Quantity: o.quantity(), Topic: o.Topic, Path: o.Path}) {
-			r.endMatch(t, d, Redeclared, "", now)
-			o.Over = true
+		if isRemoved || r.distrusts(&reading.Reading{Quantity: d.quantity(), Topic: d.Topic, Path: d.Path}) {
+			r.endMatch(d, probe.Redeclared, "", now)
+			d.Over = true
 		}
 	}
-	if r.isDeclared() && r.declarations.TopicOf(r.Field[0]) == "" {
-		return &failure{FailResponse, "the broker has no declaration of this value any more",
-			"if the device was removed, remove this rule; the log says if declarations had no room"}
+	if r.isDeclared() && r.Declarations.TopicOf(r.Field[0]) == "" {
+		return probe.Fail(probe.FailResponse, "the broker has no declaration of this value any more",
+			"if the device was removed, remove this rule; the log says if declarations had no room")
 	}
 	return nil
 }
 
 // checkDetectors returns an error if a rule for all detectors would miss the alarms of some.
-func (r *Run) checkDetectors(t *deviceTable) error {
-	t.mu.Lock()
-	isReady := t.rule.declarations != 0
-	t.mu.Unlock()
+func (r *run) checkDetectors() error {
+	r.Lock()
+	isReady := r.revision != 0
+	r.Unlock()
 	if !isReady || !r.hasAnyField() || r.Is != IsAlarm {
 		return nil
 	}
 	filter := r.filter()
 	var names []string
-	for _, v := range r.declarations.UnreadDetectors() {
-		if isDevice(filter, v.Topic) {
+	for _, v := range r.Declarations.UnreadDetectors() {
+		if track.IsDevice(filter, v.Topic) {
 			names = append(names, cmp.Or(v.Device, v.Topic)+" ("+v.Title+")")
 		}
 	}
 	if names == nil {
 		return nil
 	}
-	return &failure{FailResponse, "the rule cannot read the template of " + listNames(names),
-		"the other detectors are still covered; simplify value_template in the discovery message, or remove that message"}
+	return probe.Fail(probe.FailResponse, "the rule cannot read the template of "+track.ListNames(names),
+		"the other detectors are still covered; simplify value_template in the discovery message, or remove that message")
 }

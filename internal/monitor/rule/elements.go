@@ -1,4 +1,4 @@
-package probe
+package rule
 
 import (
 	"cmp"
@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/payload/extract"
 	"github.com/myelin-mqtt/myelin/internal/payload/reading"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -17,7 +18,7 @@ import (
 // This file reads a message for a rule with Time or Each. The expressions are those of the sinks.
 
 const (
-	// defaultItemName is the default of Check.ItemName.
+	// defaultItemName is the default of the setting item_name.
 	defaultItemName = "item.id ?? item.device ?? item.sensor ?? item.name ?? item.mac"
 	// Limits of a message for a rule with Each.
 	maxListBytes = 1 << 20
@@ -32,39 +33,34 @@ type payloadReader struct {
 	zone                 *time.Location
 }
 
-func (c *Check) payloadSettings() []setting {
-	return []setting{{"time", c.Time != ""}, {"time_zone", c.TimeZone != ""}, {"each", c.Each != ""}, {"item_name", c.ItemName != ""}}
-}
-
 // listKey identifies the elements that the rule reads. It is empty without Each.
-func (c *Check) listKey() string { return strings.TrimSpace(c.Each + " " + c.ItemName) }
+func (c *settings) listKey() string { return strings.TrimSpace(c.Each + " " + c.ItemName) }
 
-// rulePayload compiles the settings of a payloadReader.
-func (b *builder) rulePayload() {
-	p := b.p
+// compilePayload compiles the settings of a payloadReader.
+func (b *builder) compilePayload() {
 	var err error
-	if p.reader.zone, err = extract.ParseZone(p.TimeZone); err != nil {
+	if b.reader.zone, err = extract.ParseZone(b.TimeZone); err != nil {
 		b.fault("time_zone", extract.ZoneHint, "%v", err)
 	}
 	var names extract.Names
-	if p.Each != "" {
-		p.reader.each = b.formula("each", p.Each, names)
+	if b.Each != "" {
+		b.reader.each = b.formula("each", b.Each, names)
 		names.Others = []string{extract.Item}
-		p.reader.itemName = b.formula("item_name", cmp.Or(p.ItemName, defaultItemName), names)
-		p.Field = slices.Clone(p.Field)
-		for i, field := range p.Field {
-			p.Field[i] = strings.TrimPrefix(field, extract.Item+".")
+		b.reader.itemName = b.formula("item_name", cmp.Or(b.ItemName, defaultItemName), names)
+		b.Field = slices.Clone(b.Field)
+		for i, field := range b.Field {
+			b.Field[i] = strings.TrimPrefix(field, extract.Item+".")
 		}
 	}
-	if p.Time != "" {
-		p.reader.time = b.formula("time", p.Time, names)
+	if b.Time != "" {
+		b.reader.time = b.formula("time", b.Time, names)
 	}
 	switch {
-	case p.Time != "" && p.Silent != 0:
+	case b.Time != "" && b.Silent != 0:
 		b.fault("time", "", "cannot be combined with silent, which counts from the arrival of a value")
-	case p.Each == "" && p.ItemName != "":
+	case b.Each == "" && b.ItemName != "":
 		b.fault("item_name", "", "requires each")
-	case p.Each != "" && p.isDeclared():
+	case b.Each != "" && b.isDeclared():
 		b.fault("each", "name a field of the elements", "cannot be combined with a discovered value")
 	}
 }
@@ -79,7 +75,7 @@ func (b *builder) formula(field, source string, names extract.Names) *extract.Fo
 
 // messageReader reads the samples of one message.
 type messageReader struct {
-	*Probe
+	*Rule
 	m     *packet.Publish
 	topic string
 	at    time.Time
@@ -88,33 +84,36 @@ type messageReader struct {
 	problem, hint string
 }
 
-// hearPayload judges a message for a rule with Time or Each. covered has the values of a message without Each. The
+func (r *Rule) readerOf(m *packet.Publish, at time.Time) *messageReader {
+	return &messageReader{Rule: r, m: m, topic: string(m.Topic()), at: at}
+}
+
+// hearPayload judges the message for a rule with Time or Each. covered has the values of a message without Each. The
 // table is locked.
-func (p *Probe) hearPayload(t *deviceTable, at time.Time, m *packet.Publish, covered []reading.Reading) {
-	r := &messageReader{Probe: p, m: m, topic: string(m.Topic()), at: at}
-	r.vars = extract.NewVariables(r.topic, len(m.Payload()))
-	for key, value := range m.User() {
+func (r *messageReader) hearPayload(covered []reading.Reading) {
+	r.vars = extract.NewVariables(r.topic, len(r.m.Payload()))
+	for key, value := range r.m.User() {
 		r.vars.AddUserProperty(string(key), string(value))
 	}
-	r.vars["time"] = at.UTC()
+	r.vars["time"] = r.at.UTC()
 	var all []valueSample
-	if p.Each == "" {
-		all = r.samplesOf(t, covered, "")
+	if r.Each == "" {
+		all = r.samplesOf(covered, "")
 	} else {
-		all = r.readList(t)
+		all = r.readList()
 	}
 	sortByTime(all)
 	for i := range all {
-		if p.Time != "" {
-			all[i].taken = cmp.Or(all[i].taken, at.UnixMilli())
+		if r.Time != "" {
+			all[i].taken = cmp.Or(all[i].taken, r.at.UnixMilli())
 		}
-		p.noteSample(t, &all[i])
+		r.noteSample(&all[i])
 	}
 	switch {
 	case r.problem != "" && r.mayConcernRule():
-		t.rule.noteUnreadable(r.topic, unreadableValue{r.topic, p.deviceOf(r.topic) + ": " + r.problem, r.hint})
+		r.keepUnreadable(r.topic, unreadableValue{r.topic, r.deviceOf(r.topic) + ": " + r.problem, r.hint})
 	case len(all) > 0:
-		delete(t.rule.unreadable, r.topic)
+		delete(r.unreadable, r.topic)
 	}
 }
 
@@ -124,7 +123,7 @@ func (r *messageReader) mayConcernRule() bool {
 }
 
 // readList returns the covered values in the elements of the message's list.
-func (r *messageReader) readList(t *deviceTable) (all []valueSample) {
+func (r *messageReader) readList() (all []valueSample) {
 	if reading.IsCommand(r.topic) {
 		return nil
 	}
@@ -139,12 +138,12 @@ func (r *messageReader) readList(t *deviceTable) (all []valueSample) {
 	}
 	for i, item := range items {
 		r.vars[extract.Item] = item
-		values, name, err := r.readElement(t, item, i)
+		values, name, err := r.readElement(item, i)
 		if err != nil {
 			r.noteProblem("element "+strconv.Itoa(i), err, "check the settings each and item_name")
 			continue
 		}
-		all = append(all, r.samplesOf(t, values, name)...)
+		all = append(all, r.samplesOf(values, name)...)
 		if len(all) > maxWaiting {
 			r.noteProblem("the list", fmt.Errorf("it has more than %d values", maxWaiting), "let the device send shorter lists")
 			break
@@ -156,7 +155,7 @@ func (r *messageReader) readList(t *deviceTable) (all []valueSample) {
 
 // readElement returns the covered values of an element, and its name. With Time, the elements without a name are the
 // successive readings of one device. Without Time, their positions tell them apart.
-func (r *messageReader) readElement(t *deviceTable, item any, position int) (values []reading.Reading, name string, _ error) {
+func (r *messageReader) readElement(item any, position int) (values []reading.Reading, name string, _ error) {
 	if item == nil {
 		return nil, "", nil
 	}
@@ -165,7 +164,7 @@ func (r *messageReader) readElement(t *deviceTable, item any, position int) (val
 		return nil, "", err
 	}
 	const plainTopic = "element" // the envelopes of vendors do not apply
-	if values = r.readUndeclared(t, plainTopic, []byte(text)); len(values) == 0 {
+	if values = r.readUndeclared(plainTopic, []byte(text)); len(values) == 0 {
 		return nil, "", nil
 	}
 	result, err := r.evaluate(r.reader.itemName)
@@ -193,10 +192,6 @@ func (r *messageReader) readElement(t *deviceTable, item any, position int) (val
 	return values, name, err
 }
 
-// IsOfElement reports whether the match is about one of several devices in a list. Its field then starts with the
-// element's name in brackets.
-func (m Match) IsOfElement() bool { return strings.HasPrefix(m.Field, "[") }
-
 // checkNames finds a list whose elements belong to several devices, but have no names that the rule knows.
 func (r *messageReader) checkNames(all []valueSample) {
 	type moment struct {
@@ -218,8 +213,8 @@ func (r *messageReader) checkNames(all []valueSample) {
 }
 
 // samplesOf adds the time to the values of the message or of its current element.
-func (r *messageReader) samplesOf(t *deviceTable, values []reading.Reading, item string) (all []valueSample) {
-	values = t.rule.past.admit(values, r.m, r.at, func(v *reading.Reading) verdict { return r.judgeOwn(v, item) })
+func (r *messageReader) samplesOf(values []reading.Reading, item string) (all []valueSample) {
+	values = r.past.admit(values, r.m, r.at, func(v *reading.Reading) verdict { return r.judgeOwn(v, item) })
 	var taken int64
 	if len(values) > 0 && r.Time != "" {
 		var err error
@@ -265,25 +260,25 @@ func (r *messageReader) noteProblem(part string, err error, hint string) {
 	}
 	r.problem = "the rule cannot read " + part
 	r.hint = hint
-	if !r.hidesValues() { // the error may quote the payload
+	if !r.probe.HidesPayloads() { // the error may quote the payload
 		r.problem += ": " + err.Error()
 	}
 }
 
 // noteLongMessage records a message that is too large to read. A gateway's list would hide many devices, so the rule
 // fails.
-func (p *Probe) noteLongMessage(t *deviceTable, topic string) {
-	t.rule.unread++
-	if p.Each != "" && len(topic) <= longestTopic {
-		words := fmt.Sprintf("%s: the rule cannot read the list: the message is larger than %d MiB", p.deviceOf(topic), maxListBytes>>20)
-		t.rule.noteUnreadable(topic, unreadableValue{topic, words, "let the device send shorter lists"})
+func (r *Rule) noteLongMessage(topic string) {
+	r.unread++
+	if r.Each != "" && len(topic) <= longestTopic {
+		words := fmt.Sprintf("%s: the rule cannot read the list: the message is larger than %d MiB", r.deviceOf(topic), maxListBytes>>20)
+		r.keepUnreadable(topic, unreadableValue{topic, words, "let the device send shorter lists"})
 	}
 }
 
 // longestMessage returns the size of the largest payload that the rule reads.
-func (c *Check) longestMessage() int {
+func (c *settings) longestMessage() int {
 	if c.Each != "" {
 		return maxListBytes
 	}
-	return longJSON
+	return probe.MaxJSON
 }

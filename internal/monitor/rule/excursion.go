@@ -1,4 +1,4 @@
-package probe
+package rule
 
 import (
 	"cmp"
@@ -32,9 +32,9 @@ type ownTimes struct {
 }
 
 // judgeBuffered judges the waiting readings of a quantity in the order of their times. The table is locked.
-func (p *Probe) judgeBuffered(t *deviceTable, key string, all []valueSample, x terms) {
+func (r *Rule) judgeBuffered(key string, all []valueSample, x terms) {
 	var newest lastSample
-	if last := t.rule.latest[key]; last != nil {
+	if last := r.latest[key]; last != nil {
 		newest = *last
 	}
 	wasReported := func(s valueSample) bool {
@@ -44,69 +44,68 @@ func (p *Probe) judgeBuffered(t *deviceTable, key string, all []valueSample, x t
 		return
 	}
 	sortByTime(all)
-	if d := t.all[key]; d != nil && !d.Value.Over && !d.Value.Matched && !d.Gone && all[0].taken < d.Value.Taken {
-		d.Value.Over = true // the count starts again, with the older readings first
+	if d := r.All[key]; d != nil && !d.Over && !d.Matched && !d.Gone && all[0].taken < d.Taken {
+		d.Over = true // the count starts again, with the older readings first
 		first := newest.valueSample
-		first.taken = d.Value.Began
+		first.taken = d.Began
 		if first.Text != "" {
 			all = append(all, first, newest.valueSample)
 			sortByTime(all)
 		}
 	}
 	for i := range all {
-		p.judgeSample(t, &all[i], x)
+		r.judgeSample(&all[i], x)
 	}
 	// A device may send its current value before its buffer. What happened between the two is unknown.
 	if last := all[len(all)-1]; newest.taken > last.taken {
-		if p.with(x).judge(&newest.Reading) != bad {
+		if r.with(x).judge(&newest.Reading) != bad {
 			newest.taken = last.taken
 		}
 		newest.at = last.at
-		p.judgeSample(t, &newest.valueSample, x)
+		r.judgeSample(&newest.valueSample, x)
 	}
 }
 
 // noteTimed is like noteBad and noteGood, for a reading with its own time.
-func (p *Probe) noteTimed(t *deviceTable, d *device, s *valueSample, isBad bool, text string) {
-	o := d.Value
-	if s.taken < o.Taken {
+func (r *Rule) noteTimed(d *entry, s *valueSample, isBad bool, text string) {
+	if s.taken < d.Taken {
 		return
 	}
-	previous := cmp.Or(o.Taken, s.taken)
-	if o.Taken == 0 {
-		o.Began = s.taken
+	previous := cmp.Or(d.Taken, s.taken)
+	if d.Taken == 0 {
+		d.Began = s.taken
 		if d.Away < s.at.UnixMilli() { // a value without a time has begun the entry
-			o.Began = min(d.Away, s.taken)
+			d.Began = min(d.Away, s.taken)
 		}
 		d.Away = min(d.Away, s.taken)
 	}
-	if taken := time.UnixMilli(s.taken); s.taken > o.Taken { // a gateway may repeat a reading
-		o.Taken = s.taken
-		o.Lag = s.at.Sub(taken)
-		began := time.UnixMilli(o.Began)
-		d.Listened = t.time(s.at) - taken.Sub(began) + t.maintained(began, taken)
+	if taken := time.UnixMilli(s.taken); s.taken > d.Taken { // a gateway may repeat a reading
+		d.Taken = s.taken
+		d.Lag = s.at.Sub(taken)
+		began := time.UnixMilli(d.Began)
+		d.Listened = r.ListeningTime(s.at) - taken.Sub(began) + r.Maintained(began, taken)
 	}
-	wasBad := o.GoodAt == 0
+	wasBad := d.GoodAt == 0
 	if isBad {
-		if !wasBad && time.Duration(s.taken-o.GoodAt)*time.Millisecond >= o.Hold && len(o.Earlier) < maxEarlier {
-			o.Earlier = append(slices.Clip(o.Earlier), period{o.Began, o.GoodAt, o.Bad})
-			o.Began = s.taken
+		if !wasBad && time.Duration(s.taken-d.GoodAt)*time.Millisecond >= d.Hold && len(d.Earlier) < maxEarlier {
+			d.Earlier = append(slices.Clip(d.Earlier), period{d.Began, d.GoodAt, d.Bad})
+			d.Began = s.taken
 		}
-		p.noteBad(t, d, text, s.at)
+		r.noteBad(d, text, s.at)
 		return
 	}
-	p.noteGood(t, d, text, s.at)
-	if !wasBad || !o.Matched {
+	r.noteGood(d, text, s.at)
+	if !wasBad || !d.Matched {
 		return
 	}
-	o.goodArrived = s.at
-	o.GoodAt = s.taken
-	o.Hold = p.holdAfter(time.Duration(s.taken-previous) * time.Millisecond)
-	if n := len(o.Earlier); n > 0 && time.Duration(s.taken-o.Began)*time.Millisecond < p.For { // too short to count
-		o.Began = o.Earlier[n-1].From
-		o.GoodAt = o.Earlier[n-1].To
-		o.Bad = o.Earlier[n-1].Bad
-		o.Earlier = o.Earlier[:n-1]
+	d.goodArrived = s.at
+	d.GoodAt = s.taken
+	d.Hold = r.holdAfter(time.Duration(s.taken-previous) * time.Millisecond)
+	if n := len(d.Earlier); n > 0 && time.Duration(s.taken-d.Began)*time.Millisecond < r.For { // too short to count
+		d.Began = d.Earlier[n-1].From
+		d.GoodAt = d.Earlier[n-1].To
+		d.Bad = d.Earlier[n-1].Bad
+		d.Earlier = d.Earlier[:n-1]
 	}
 }
 
@@ -117,15 +116,15 @@ func (o *observation) hasRecovered(now time.Time) bool {
 }
 
 // excursions returns the times of the finished excursions, such as "from 2026-03-01 07:20 to 10:20 UTC", or "".
-func (p *Probe) excursions(o *observation) string {
-	all := o.Earlier
-	if o.Taken != 0 && o.GoodAt != 0 {
-		all = append(slices.Clip(all), period{From: o.Began, To: o.GoodAt})
+func (r *Rule) excursions(d *entry) string {
+	all := d.Earlier
+	if d.Taken != 0 && d.GoodAt != 0 {
+		all = append(slices.Clip(all), period{From: d.Began, To: d.GoodAt})
 	}
 	var parts []string
 	for _, x := range all {
-		from := time.UnixMilli(x.From).In(p.reader.zone)
-		to := time.UnixMilli(x.To).In(p.reader.zone)
+		from := time.UnixMilli(x.From).In(r.reader.zone)
+		to := time.UnixMilli(x.To).In(r.reader.zone)
 		clock := "15:04"
 		if to.Sub(from) < 10*time.Minute {
 			clock = time.TimeOnly

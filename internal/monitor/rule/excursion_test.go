@@ -1,4 +1,4 @@
-package probe
+package rule
 
 import (
 	"strings"
@@ -35,7 +35,7 @@ func TestChangedRuleKeepsWaitingReadings(t *testing.T) {
 	c := timedRule()
 	b, _ := newFleetBench(t, c)
 	b.play(c, uploaded("09:00=-4 09:15=-19"))
-	before := b.Probe
+	before := b.Rule
 	b.load(c)
 	b.TakeDevices(before)
 	b.play(c, excursion)
@@ -52,15 +52,15 @@ func TestRuleWithTimeStartsFromCurrentValues(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := timedRule()
 			b, _ := newFleetBench(t, c)
-			b.known = func(func(*reading.Reading) bool) ([]Known, bool) {
+			b.Values = func(func(*reading.Reading) bool) ([]Known, bool) {
 				v := reading.Reading{Quantity: reading.Quantity{Filter: "c/f", Field: "t"}, Topic: "c/f", Text: "-4"}
 				return []Known{{Reading: v, At: b.now}}, true
 			}
-			b.beginPast(&b.listener.table, &raw.Conn{Version: packet.V311})
+			b.beginPast(&raw.Conn{Version: packet.V311})
 			if x.before != "" {
 				b.play(c, x.before)
 			}
-			b.start(Occasion{}).catchUp(&b.listener.table, b.now)
+			b.start().catchUp(b.now)
 			b.play(c, x.after)
 		})
 	}

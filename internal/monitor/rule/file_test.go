@@ -1,8 +1,10 @@
-package probe
+package rule
 
 import (
 	"strings"
 	"testing"
+
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 )
 
 // The file has every field that a rule stores, except "over", whose entries are not loaded.
@@ -14,7 +16,7 @@ func TestBytesOfTheFileOfARule(t *testing.T) {
 		`"bad":"-4","good":"-19","bad_at":4,"good_at":5,"hold":6,"matched":true,"crossed":"above its max","list":"payload",` +
 		`"item":"f","taken":7,"lag":8,"earlier":[{"from":9,"to":10,"bad":"-5"}],"began":11},"gaps":[12,13]}` + "\n" +
 		`{"end":true}` + "\n"
-	p := compile(t, Check{Name: "cold", Kind: KindValue, Target: "mqtt://localhost", Subscribe: "c/+", Is: "1"})
+	p := compile(t, probe.Check{Name: "cold", Subscribe: "c/+", Is: "1"}, probe.Options{}, Options{})
 	if err := p.ReadDevices(strings.NewReader(file)); err != nil {
 		t.Fatal(err)
 	}
@@ -25,7 +27,7 @@ func TestBytesOfTheFileOfARule(t *testing.T) {
 }
 
 func TestBytesOfAnEntryThatIsOver(t *testing.T) {
-	c := Check{Subscribe: "c/+", Is: "1", For: leastHold}
+	c := probe.Check{Subscribe: "c/+", Is: "1", For: leastHold}
 	b := newRuleBench(t, c)
 	b.play(c, "c/f 1\n= \nc/f 0")
 	b.file.Reset()

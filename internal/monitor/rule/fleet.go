@@ -1,4 +1,4 @@
-package probe
+package rule
 
 import (
 	"cmp"
@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/payload/reading"
 )
 
@@ -38,18 +39,18 @@ type User interface {
 // maxSelectors limits the roles and the attributes by which a rule selects devices.
 const maxSelectors = 100
 
-// UsesUsers reports whether the rule needs the roles or attributes of stored users.
-func (c *Check) UsesUsers() bool { return c.selects() || c.hasOwnLimits() }
+// usesUsers reports whether the rule needs the roles or attributes of stored users.
+func (c *settings) usesUsers() bool { return c.selects() || c.hasOwnLimits() }
 
-func (c *Check) selects() bool { return len(c.Role)+len(c.Attribute) > 0 }
+func (c *settings) selects() bool { return len(c.Role)+len(c.Attribute) > 0 }
 
 // hasOwnLimits reports whether each device has its own limits.
-func (c *Check) hasOwnLimits() bool { return c.AboveAttribute != "" || c.BelowAttribute != "" }
+func (c *settings) hasOwnLimits() bool { return c.AboveAttribute != "" || c.BelowAttribute != "" }
 
-// Selects reports whether the rule is for a device. u is nil if the device has no stored user.
-func (c *Check) Selects(u User) bool {
+// Selects reports whether a rule is for a device. u is nil if the device has no stored user.
+func Selects(c *probe.Check, u User) bool {
 	if u == nil {
-		return !c.selects()
+		return !(*settings)(c).selects()
 	}
 	for name, value := range c.Attribute {
 		if u.Attribute(name) != value {
@@ -59,29 +60,22 @@ func (c *Check) Selects(u User) bool {
 	return len(c.Role) == 0 || slices.ContainsFunc(c.Role, u.HasRole)
 }
 
-// ruleUsers checks the settings that refer to stored users.
-func (b *builder) ruleUsers() {
-	p := b.p
-	isEmpty := func(name string) bool { return name == "" || p.Attribute[name] == "" }
+// checkUsers checks the settings that refer to stored users.
+func (b *builder) checkUsers() {
+	isEmpty := func(name string) bool { return name == "" || b.Attribute[name] == "" }
 	switch {
-	case p.AboveAttribute != "" && p.Above != nil:
+	case b.AboveAttribute != "" && b.Above != nil:
 		b.fault("above_attribute", "remove one of them", "cannot be combined with above")
-	case p.BelowAttribute != "" && p.Below != nil:
+	case b.BelowAttribute != "" && b.Below != nil:
 		b.fault("below_attribute", "remove one of them", "cannot be combined with below")
-	case len(p.Role) > maxSelectors || slices.Contains(p.Role, ""):
+	case len(b.Role) > maxSelectors || slices.Contains(b.Role, ""):
 		b.fault("role", "", "must list at most %d names, none of them empty", maxSelectors)
-	case len(p.Attribute) > maxSelectors || slices.ContainsFunc(slices.Collect(maps.Keys(p.Attribute)), isEmpty):
+	case len(b.Attribute) > maxSelectors || slices.ContainsFunc(slices.Collect(maps.Keys(b.Attribute)), isEmpty):
 		b.fault("attribute", "", "must list at most %d names, each with a value", maxSelectors)
-	case p.users == nil:
-		const hint = "omit the target, and enable stored users"
-		b.refuse("requires the stored users of the broker in which the monitor runs", hint, p.userSettings())
-	}
-}
-
-func (c *Check) userSettings() []setting {
-	return []setting{
-		{"role", len(c.Role) > 0}, {"attribute", len(c.Attribute) > 0},
-		{"above_attribute", c.AboveAttribute != ""}, {"below_attribute", c.BelowAttribute != ""},
+	case b.Users == nil:
+		for _, key := range b.probe.UserKeys() {
+			b.fault(key, "omit the target, and enable stored users", "requires the stored users of the broker in which the monitor runs")
+		}
 	}
 }
 
@@ -98,17 +92,17 @@ type terms struct {
 func (x terms) isJudged() bool { return x.isSelected && x.problem == "" }
 
 // termsOf returns the terms for the values on a topic. item is the name of a list element, or "".
-func (p *Probe) termsOf(topic, item string) terms {
-	if !p.UsesUsers() {
+func (r *Rule) termsOf(topic, item string) terms {
+	if !r.usesUsers() {
 		return terms{isSelected: true}
 	}
-	name, isKnown := p.userOf(topic, item)
-	u := p.users.User(name)
-	x := terms{isUnknown: !isKnown, isSelected: isKnown && p.Selects(u)}
+	name, isKnown := r.userOf(topic, item)
+	u := r.Users.User(name)
+	x := terms{isUnknown: !isKnown, isSelected: isKnown && Selects(&r.probe.Check, u)}
 	if u != nil {
 		x.user = name
 	}
-	if !x.isSelected || !p.hasOwnLimits() {
+	if !x.isSelected || !r.hasOwnLimits() {
 		return x
 	}
 	if u == nil {
@@ -116,19 +110,19 @@ func (p *Probe) termsOf(topic, item string) terms {
 		return x
 	}
 	var aboveProblem, belowProblem string
-	x.above, aboveProblem = limitOf(u, p.AboveAttribute)
-	x.below, belowProblem = limitOf(u, p.BelowAttribute)
+	x.above, aboveProblem = limitOf(u, r.AboveAttribute)
+	x.below, belowProblem = limitOf(u, r.BelowAttribute)
 	x.problem = cmp.Or(aboveProblem, belowProblem)
 	return x
 }
 
 // userOf returns the stored user that a list element or a topic names, and otherwise the publisher. A name comes first,
 // because a gateway publishes for many devices.
-func (p *Probe) userOf(topic, item string) (name string, isKnown bool) {
-	if name = NamedUser(p.deviceOf(topic), item, func(name string) bool { return p.users.User(name) != nil }); name != "" {
+func (r *Rule) userOf(topic, item string) (name string, isKnown bool) {
+	if name = NamedUser(r.deviceOf(topic), item, func(name string) bool { return r.Users.User(name) != nil }); name != "" {
 		return name, true
 	}
-	return p.users.SenderAt(topic)
+	return r.Users.SenderAt(topic)
 }
 
 // NamedUser returns the user that a list element or a rule's name for a device names, or "". It tries the element, the
@@ -159,7 +153,7 @@ func limitOf(u User, attribute string) (limit float64, problem string) {
 }
 
 // with returns the rule with the limits of one device.
-func (c *Check) with(x terms) *Check {
+func (c *settings) with(x terms) *settings {
 	if !c.hasOwnLimits() || !x.isJudged() {
 		return c
 	}
@@ -174,7 +168,7 @@ func (c *Check) with(x terms) *Check {
 }
 
 // crossedOwn returns the words for the limit that a value has crossed, or "" if all devices have the same limits.
-func (c *Check) crossedOwn(text string) string {
+func (c *settings) crossedOwn(text string) string {
 	if !c.hasOwnLimits() {
 		return ""
 	}
@@ -183,50 +177,49 @@ func (c *Check) crossedOwn(text string) string {
 }
 
 // judgeOwn classifies a value by the limits of its device.
-func (p *Probe) judgeOwn(v *reading.Reading, item string) verdict {
-	if !p.hasOwnLimits() {
-		return p.judge(v)
+func (r *Rule) judgeOwn(v *reading.Reading, item string) verdict {
+	if !r.hasOwnLimits() {
+		return r.judge(v)
 	}
-	return p.with(p.termsOf(v.Topic, item)).judge(v)
+	return r.with(r.termsOf(v.Topic, item)).judge(v)
 }
 
 // followUsers applies changes of the users to the matches and to the latest values. It also collects the devices that
 // the rule cannot judge. The table is locked.
-func (p *Probe) followUsers(t *deviceTable, now time.Time) {
-	t.rule.unjudged = nil
-	if !p.UsesUsers() {
+func (r *Rule) followUsers(now time.Time) {
+	r.unjudged = nil
+	if !r.usesUsers() {
 		return
 	}
-	for key, d := range t.all {
-		o := d.Value
-		if key == awaitedKey || o.Over {
+	for key, d := range r.All {
+		if key == awaitedKey || d.Over {
 			continue
 		}
-		x := p.termsOf(o.Topic, o.Item)
+		x := r.termsOf(d.Topic, d.Item)
 		if !x.isSelected && !x.isUnknown {
-			p.endMatch(t, d, NotSelected, "", now)
-			o.Over = true
-		} else if x.isJudged() && p.hasOwnLimits() {
-			p.endIfAccepted(t, d, p.with(x), now)
+			r.endMatch(d, probe.NotSelected, "", now)
+			d.Over = true
+		} else if x.isJudged() && r.hasOwnLimits() {
+			r.endIfAccepted(d, r.with(x), now)
 		}
-		t.rule.noteUnjudged(o.Device, x)
+		r.noteUnjudged(d.Device, x)
 	}
-	for key, last := range t.rule.latest {
-		x := p.termsOf(last.Topic, last.item)
+	for key, last := range r.latest {
+		x := r.termsOf(last.Topic, last.item)
 		switch {
 		case x.isUnknown && last.terms.isUnknown && !last.retained:
-			t.rule.noteUnjudged(last.Device, terms{problem: unknownSender})
+			r.noteUnjudged(last.Device, terms{problem: unknownSender})
 		case x.isUnknown:
 		case last.terms.user != "" && x.user == "": // the device was removed
-			delete(t.rule.latest, key)
+			delete(r.latest, key)
 		case x != last.terms:
 			again := last.valueSample
 			again.at = now
 			again.retained = true // it is no update
-			p.judgeSample(t, &again, x)
+			r.judgeSample(&again, x)
 			fallthrough
 		default:
-			t.rule.noteUnjudged(last.Device, x)
+			r.noteUnjudged(last.Device, x)
 		}
 	}
 }
@@ -235,37 +228,29 @@ func (p *Probe) followUsers(t *deviceTable, now time.Time) {
 const unknownSender = "the publisher is unknown"
 
 // noteUnjudged records why the rule cannot judge a device, if its terms have a problem.
-func (t *ruleTable) noteUnjudged(device string, x terms) {
+func (r *Rule) noteUnjudged(device string, x terms) {
 	if x.problem == "" {
 		return
 	}
 	if x.user != "" && x.user != device {
 		device += " (user " + x.user + ")"
 	}
-	if t.unjudged == nil {
-		t.unjudged = map[string][]string{}
+	if r.unjudged == nil {
+		r.unjudged = map[string][]string{}
 	}
-	t.unjudged[x.problem] = append(t.unjudged[x.problem], device)
-}
-
-// cannotCheck begins the message of unjudgedFailure.
-const cannotCheck = "the rule cannot check "
-
-// NamesUnjudged reports whether the message lists the devices that a rule cannot judge.
-func (r *Result) NamesUnjudged() bool {
-	return r.Kind == KindValue && strings.HasPrefix(r.Message, cannotCheck)
+	r.unjudged[x.problem] = append(r.unjudged[x.problem], device)
 }
 
 // unjudgedFailure names the devices that the rule cannot judge.
-func (t *ruleTable) unjudgedFailure() error {
+func (r *Rule) unjudgedFailure() error {
 	var parts []string
-	for _, problem := range slices.Sorted(maps.Keys(t.unjudged)) {
-		names := slices.Compact(slices.Sorted(slices.Values(t.unjudged[problem])))
-		parts = append(parts, fmt.Sprintf("%s: %s", List(names, MaxListed, func(name string) string { return name }), problem))
+	for _, problem := range slices.Sorted(maps.Keys(r.unjudged)) {
+		names := slices.Compact(slices.Sorted(slices.Values(r.unjudged[problem])))
+		parts = append(parts, fmt.Sprintf("%s: %s", probe.List(names, probe.MaxListed, func(name string) string { return name }), problem))
 	}
 	hint := "set a number without a unit, as in `myelin ctl user set USER --attribute NAME=-15`"
-	if t.unjudged[unknownSender] != nil {
+	if r.unjudged[unknownSender] != nil {
 		hint = "add the topic to history.topics, or put the user's name into the topic"
 	}
-	return &failure{FailResponse, cannotCheck + strings.Join(parts, "; "), hint}
+	return probe.Fail(probe.FailResponse, probe.CannotCheck+strings.Join(parts, "; "), hint)
 }

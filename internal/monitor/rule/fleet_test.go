@@ -1,4 +1,4 @@
-package probe
+package rule
 
 import (
 	"fmt"
@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 )
 
 // testUsers holds the attributes of users by name. The attribute role is the user's role.
@@ -36,7 +38,7 @@ func (x *testUsers) CatchUp() {}
 func (x *testUsers) IsLeftOver(topic string) bool { return topic == "c/removed" }
 
 // newFleetBench returns a rule whose clock shows 2026-03-01 12:00 UTC.
-func newFleetBench(t testing.TB, c Check) (*ruleBench, *testUsers) {
+func newFleetBench(t testing.TB, c probe.Check) (*ruleBench, *testUsers) {
 	users := &testUsers{senders: map[string]string{}, all: map[string]testUser{
 		"freezer": {"role": "cold", "site": "north", "max": "-15"},
 		"chiller": {"role": "cold", "site": "south", "max": "8"},
@@ -55,14 +57,14 @@ func TestRuleSelectsDevices(t *testing.T) {
 		1s
 		c/oven 302
 		`
-	for want, c := range map[string]Check{
+	for want, c := range map[string]probe.Check{
 		"2 devices: chiller: chiller is 301, above 0; freezer: freezer is 300, above 0": {
 			Role: []string{"other", "cold"},
 		},
 		"freezer: freezer is 300, above 0": {
 			Role: []string{"cold"}, Attribute: map[string]string{"site": "north"},
 		},
-		NoValueSeen: {
+		probe.NoValueSeen: {
 			Role: []string{"hot"}, Attribute: map[string]string{"site": "north"},
 		},
 	} {
@@ -74,7 +76,7 @@ func TestRuleSelectsDevices(t *testing.T) {
 }
 
 func TestRuleIgnoresWhatARemovedUserHasRetained(t *testing.T) {
-	c := Check{Subscribe: "c/+", Above: new(0.0)}
+	c := probe.Check{Subscribe: "c/+", Above: new(0.0)}
 	b, _ := newFleetBench(t, c)
 	b.play(c, `
 		retained c/removed 5
@@ -84,7 +86,7 @@ func TestRuleIgnoresWhatARemovedUserHasRetained(t *testing.T) {
 }
 
 func TestLimitsFollowTheUsers(t *testing.T) {
-	c := Check{Subscribe: "c/+", Field: []string{"t"}, Role: []string{"cold"}, AboveAttribute: "max"}
+	c := probe.Check{Subscribe: "c/+", Field: []string{"t"}, Role: []string{"cold"}, AboveAttribute: "max"}
 	b, users := newFleetBench(t, c)
 	b.play(c, `
 		c/freezer {"t":-4}
@@ -98,7 +100,7 @@ func TestLimitsFollowTheUsers(t *testing.T) {
 	users.all["freezer"]["max"] = "0"
 	users.all["chiller"]["max"] = "-5"
 	b.play(c, "= chiller: t is -4, above its max")
-	if ended := b.listener.table.ended; len(ended) != 1 || ended[0].Reason != WithinNewLimit {
+	if ended := b.Ended(); len(ended) != 1 || ended[0].Reason != probe.WithinNewLimit {
 		t.Errorf("got the ends %v, want one within the new limit", ended)
 	}
 	users.all["chiller"]["role"] = "hot"
@@ -110,7 +112,7 @@ func TestLimitsFollowTheUsers(t *testing.T) {
 }
 
 func TestDevicesWithoutALimitAreNamed(t *testing.T) {
-	c := Check{Subscribe: "c/+", Field: []string{"t"}, AboveAttribute: "max"}
+	c := probe.Check{Subscribe: "c/+", Field: []string{"t"}, AboveAttribute: "max"}
 	b, users := newFleetBench(t, c)
 	delete(users.all["chiller"], "max")
 	users.all["oven"]["max"] = "secret"
@@ -122,7 +124,7 @@ func TestDevicesWithoutALimitAreNamed(t *testing.T) {
 		c/freezer {"t":1}
 		= the rule cannot check guest: no stored user has the limit; `+
 		`chiller: the attribute max is missing; oven: the attribute max is not a number`)
-	if f := b.Finding(MaxListed); f.Sentence() != "freezer: t is 1, above its max" {
+	if f := b.Finding(probe.MaxListed); f.Sentence() != "freezer: t is 1, above its max" {
 		t.Errorf("got %q, want a match of the freezer", f.Sentence())
 	}
 	users.all["chiller"]["max"] = "8"
@@ -134,7 +136,7 @@ func TestDevicesWithoutALimitAreNamed(t *testing.T) {
 }
 
 func TestValuesWaitForTheirPublisher(t *testing.T) {
-	c := Check{Subscribe: "c/+", Field: []string{"t"}, Role: []string{"cold"}, AboveAttribute: "max"}
+	c := probe.Check{Subscribe: "c/+", Field: []string{"t"}, Role: []string{"cold"}, AboveAttribute: "max"}
 	b, users := newFleetBench(t, c)
 	b.play(c, `
 		c/17 {"t":1}
@@ -159,8 +161,10 @@ func readings(all string) (lines []string) {
 	return lines
 }
 
-func timedRule() Check {
-	return Check{Subscribe: "c/+", Field: []string{"t"}, Above: new(-15.0), For: 10 * time.Minute, Time: "payload.at", TimeZone: "UTC"}
+func timedRule() probe.Check {
+	return probe.Check{
+		Subscribe: "c/+", Field: []string{"t"}, Above: new(-15.0), For: 10 * time.Minute, Time: "payload.at", TimeZone: "UTC",
+	}
 }
 
 func TestBufferedReadings(t *testing.T) {
@@ -206,7 +210,7 @@ func TestFinishedExcursionEndsOnce(t *testing.T) {
 	const times = "from 2026-03-01 09:00 to 09:15 +01:00"
 	b, _ := newFleetBench(t, c)
 	b.play(c, upload+"\n5s\n= f: t has been -4, above -15, "+times+"\n10s\n= f: t has been -4, above -15, "+times+"\n1m\n=")
-	m := b.listener.table.ended[0]
+	m := b.Ended()[0]
 	if m.Words != "t is -19, but matched "+times || m.Since.Format("15:04") != "08:00" || m.Until.Format("15:04") != "08:15" {
 		t.Errorf("got the end %+v, want one from 08:00 to 08:15 UTC", m)
 	}
@@ -225,7 +229,7 @@ func TestTimeGoesOnAfterTheLastReading(t *testing.T) {
 }
 
 func TestUnreadableTimes(t *testing.T) {
-	c := Check{Subscribe: "c/+", Field: []string{"t"}, Above: new(0.0), Time: "payload.at"}
+	c := probe.Check{Subscribe: "c/+", Field: []string{"t"}, Above: new(0.0), Time: "payload.at"}
 	for at, want := range map[string]string{
 		`"noon"`:                 `"noon" is neither a time in RFC 3339 nor one since 1970 in s, ms, µs or ns`,
 		`86400`:                  "the device's clock is not set",
@@ -242,13 +246,13 @@ func TestUnreadableTimes(t *testing.T) {
 }
 
 func TestElementsOfAList(t *testing.T) {
-	each := Check{Subscribe: "g/+", Field: []string{"item.t"}, Above: new(0.0), Each: "payload.all"}
+	each := probe.Check{Subscribe: "g/+", Field: []string{"item.t"}, Above: new(0.0), Each: "payload.all"}
 	timed := each
 	timed.Time = "item.at"
 	timed.TimeZone = "UTC"
-	own := Check{Subscribe: "g/+", Field: []string{"t"}, AboveAttribute: "max", Each: "payload.all", ItemName: "item.tag"}
+	own := probe.Check{Subscribe: "g/+", Field: []string{"t"}, AboveAttribute: "max", Each: "payload.all", ItemName: "item.tag"}
 	for name, c := range map[string]struct {
-		Check
+		probe.Check
 		script string
 	}{
 		"by name, in any order": {each, `
@@ -286,18 +290,22 @@ func TestElementsOfAList(t *testing.T) {
 }
 
 func TestFleetSettingsAreChecked(t *testing.T) {
-	for want, c := range map[string]Check{
-		"role: requires the stored users":                {Kind: KindValue, Is: "1", Role: []string{"cold"}},
-		"above_attribute: cannot be combined with above": {Kind: KindValue, Above: new(1.0), AboveAttribute: "max"},
-		"time: unknown name item":                        {Kind: KindValue, Is: "1", Time: "item.at"},
-		"time: cannot be combined with silent":           {Kind: KindValue, Silent: time.Hour, Time: "payload.at"},
-		`time_zone: "Mars" is not a valid time zone`:     {Kind: KindValue, Is: "1", Time: "payload.at", TimeZone: "Mars"},
-		"item_name: requires each":                       {Kind: KindValue, Is: "1", ItemName: "item.id"},
+	for want, c := range map[string]probe.Check{
+		"role: requires the stored users":                {Kind: probe.KindValue, Is: "1", Role: []string{"cold"}},
+		"above_attribute: cannot be combined with above": {Kind: probe.KindValue, Above: new(1.0), AboveAttribute: "max"},
+		"time: unknown name item":                        {Kind: probe.KindValue, Is: "1", Time: "item.at"},
+		"time: cannot be combined with silent":           {Kind: probe.KindValue, Silent: time.Hour, Time: "payload.at"},
+		`time_zone: "Mars" is not a valid time zone`:     {Kind: probe.KindValue, Is: "1", Time: "payload.at", TimeZone: "Mars"},
+		"item_name: requires each":                       {Kind: probe.KindValue, Is: "1", ItemName: "item.id"},
 		"each: requires the kind value":                  {Each: "payload"},
 	} {
 		c.Target = "mqtt://localhost"
 		c.Subscribe = "a"
-		if _, err := Compile(c, Options{}); err == nil || !strings.Contains(err.Error(), want) {
+		var o probe.Options
+		if c.IsRule() {
+			o.Stateful = new(Rule)
+		}
+		if _, err := probe.Compile(c, o); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}

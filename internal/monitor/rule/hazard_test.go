@@ -1,4 +1,4 @@
-package probe
+package rule
 
 import (
 	"fmt"
@@ -7,31 +7,32 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/payload/reading"
 )
 
 func TestHazardOfAMatch(t *testing.T) {
 	for _, c := range []struct {
-		rule Check
+		rule probe.Check
 		seen observation
 		want string
 	}{
-		{Check{Field: []string{"*"}, Is: IsAlarm}, observation{Field: "water_leak", Bad: "true"}, "a leak"},
-		{Check{Field: []string{"*"}, Is: IsAlarm}, observation{Field: "smoke"}, "smoke"}, // the payload is hidden
-		{Check{Field: []string{"smoke"}, Is: "true"}, observation{Field: "smoke"}, "smoke"},
-		{Check{Field: []string{"smoke"}, Is: "false"}, observation{Field: "smoke", Bad: "false"}, ""},
-		{Check{Field: []string{"smoke"}, Silent: leastHold}, observation{Field: "smoke"}, ""},
-		{Check{Field: []string{"gas"}, Is: "1"}, observation{Field: "gas", Bad: "1"}, ""}, // a meter
+		{probe.Check{Field: []string{"*"}, Is: IsAlarm}, observation{Field: "water_leak", Bad: "true"}, "a leak"},
+		{probe.Check{Field: []string{"*"}, Is: IsAlarm}, observation{Field: "smoke"}, "smoke"}, // the payload is hidden
+		{probe.Check{Field: []string{"smoke"}, Is: "true"}, observation{Field: "smoke"}, "smoke"},
+		{probe.Check{Field: []string{"smoke"}, Is: "false"}, observation{Field: "smoke", Bad: "false"}, ""},
+		{probe.Check{Field: []string{"smoke"}, Silent: leastHold}, observation{Field: "smoke"}, ""},
+		{probe.Check{Field: []string{"gas"}, Is: "1"}, observation{Field: "gas", Bad: "1"}, ""}, // a meter
 	} {
-		p := &Probe{Check: c.rule}
-		if m := p.matchOf(&device{Value: &c.seen}); m.Hazard() != c.want {
+		p := &Rule{settings: (*settings)(&c.rule)}
+		if m := p.matchOf(&entry{observation: c.seen}); m.Hazard() != c.want {
 			t.Errorf("%s: got the hazard %q, want %q", m.Words, m.Hazard(), c.want)
 		}
 	}
 }
 
 func TestOnlyAGoodValueIsARecovery(t *testing.T) {
-	smoke := Check{Subscribe: "z/#", Field: []string{"smoke"}, Is: "true"}
+	smoke := probe.Check{Subscribe: "z/#", Field: []string{"smoke"}, Is: "true"}
 	for message, want := range map[string]bool{
 		`z/hall {"smoke":false}`: true,
 		"z/hall":                 false, // clears the topic
@@ -43,11 +44,11 @@ func TestOnlyAGoodValueIsARecovery(t *testing.T) {
 				= hall: smoke is true
 				`+message)
 			time.Sleep(time.Hour)
-			r := b.start(Occasion{})
-			if err := r.checkValues(&b.listener.table, time.Now()); err != nil {
+			r := b.start()
+			if err := r.checkValues(time.Now()); err != nil {
 				t.Fatal(err)
 			}
-			if ended := r.Result.Finding.Ended; len(ended) != 1 || ended[0].EndReason().IsGood() != want {
+			if ended := r.result.Finding.Ended; len(ended) != 1 || ended[0].EndReason().IsGood() != want {
 				t.Errorf("%s: got the ended matches %v, want one with a recovery: %v", message, ended, want)
 			}
 		})
@@ -89,14 +90,14 @@ func checkDetector(t *testing.T, q reading.Quantity, title, hazard string) {
 			continue
 		}
 		for _, hidden := range []bool{false, true} {
-			p := &Probe{Check: Check{Subscribe: q.Filter, Field: strings.Fields(c.field), Is: c.is}, discreet: hidden}
-			table := &p.listener.table
+			rule := probe.Check{Subscribe: q.Filter, Field: strings.Fields(c.field), Is: c.is}
+			p := compile(t, rule, probe.Options{Discreet: hidden}, Options{})
 			now := time.Now()
-			table.begin(now, ruleFilter, nil)
+			p.Begin(now, tableFilter, nil)
 			hear := func(text string) {
-				p.noteValue(table, &reading.Reading{Quantity: q, Topic: q.Filter, Title: title, Text: text}, now, false)
+				p.noteValue(&reading.Reading{Quantity: q, Topic: q.Filter, Title: title, Text: text}, now, false)
 			}
-			check := func(when string, all []Match, recovered bool) {
+			check := func(when string, all []probe.Match, recovered bool) {
 				name := fmt.Sprintf("%v, is %s, hidden %t, %s", q, c.is, hidden, when)
 				if len(all) != 1 || (all[0].Value == "") != hidden {
 					t.Fatalf("%s: got the matches %+v, want one", name, all)
@@ -106,28 +107,23 @@ func checkDetector(t *testing.T, q reading.Quantity, title, hazard string) {
 						name, m.Words, m.Hazard(), m.EndReason().IsGood(), c.want, recovered)
 				}
 			}
-			run := &Run{Probe: p}
+			run := &run{Rule: p}
 			hear(c.bad)
-			run.checkValue(table, table.all[keyOf(q)], now)
-			check("bad", p.Finding(MaxListed).Matches, false)
+			run.checkValue(p.All[keyOf(q)], now)
+			check("bad", p.Finding(probe.MaxListed).Matches, false)
 			hear(c.good)
-			check("just good", p.Finding(MaxListed).Matches, false)
-			run.checkValue(table, table.all[keyOf(q)], now.Add(leastHold))
-			check("ended", table.ended, true)
+			check("just good", p.Finding(probe.MaxListed).Matches, false)
+			run.checkValue(p.All[keyOf(q)], now.Add(leastHold))
+			check("ended", p.Ended(), true)
 		}
 	}
 }
 
-// The texts are written out, because agents of earlier releases send them.
-func TestStoredEndingsAreNoRecovery(t *testing.T) {
-	for _, words := range []string{
-		"the declaration of its device has changed",
-		"the rule has changed, and no longer matches",
-		"its topic was cleared, as after a rename",
-		"it was forgotten",
-	} {
-		if (Match{Words: words, Until: time.Now()}).EndReason().IsGood() {
-			t.Errorf("%q counts as a recovery", words)
-		}
+func TestAMoistureSensorIsWetAndNoLeak(t *testing.T) {
+	p := &Rule{settings: &settings{Field: []string{AnyField}, Is: IsAlarm}}
+	o := &entry{observation: observation{Device: "garden", Field: reading.DeclaredField("water_leak", "rain"), Title: "Rain", Bad: "on"}}
+	m := probe.Match{Device: o.Device, Key: o.Field, Value: o.Bad, Words: p.badWords(o), Class: "water_leak"}
+	if got, want := m.Words+"; "+m.Readable(), "Rain is wet; Water detected (Rain)"; got != want || m.Hazard() != reading.Leak {
+		t.Errorf("got %q with the hazard %q, want %q with that of a leak", got, m.Hazard(), want)
 	}
 }

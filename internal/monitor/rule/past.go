@@ -1,4 +1,4 @@
-package probe
+package rule
 
 import (
 	"hash/fnv"
@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/dial/raw"
+	"github.com/myelin-mqtt/myelin/internal/monitor/track"
 	"github.com/myelin-mqtt/myelin/internal/payload/reading"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -35,11 +36,11 @@ const (
 	maxStale = 1000
 )
 
-// rulePast is the state of one connection of a rule. The lock of the table guards it.
-type rulePast struct {
+// past is the state of one connection of a rule. The lock of the table guards it.
+type past struct {
 	began     time.Time
 	isNew     bool // the rule had seen no value before
-	seesFlags bool // see seesRetainFlags
+	seesFlags bool // see wantsRetainFlags
 
 	// Until catchUp has asked the broker, copies has the retained values that wait, and heard has the keys of the
 	// values and the cleared topics that came live. Afterwards both are nil.
@@ -57,35 +58,33 @@ type retainedValue struct {
 	isBad bool
 }
 
-// seesRetainFlags reports whether the probe asks for the RETAIN flags of live messages [MQTT-3.3.1-13]. Without them, a
-// rule cannot know which message a broker has retained, so it takes each copy for news.
-func (p *Probe) seesRetainFlags(c *raw.Conn) bool {
-	return p.IsRule() && p.Silent == 0 && c.Version == packet.V5
-}
+// wantsRetainFlags reports whether the rule asks for the RETAIN flags of live messages, which needs MQTT 5.0. Without
+// them, it cannot know which message a broker has retained, so it takes each copy for news.
+func (r *Rule) wantsRetainFlags() bool { return r.Silent == 0 }
 
 // beginPast prepares the table for a new connection.
-func (p *Probe) beginPast(t *deviceTable, c *raw.Conn) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	x := rulePast{
-		began: time.Now(), isNew: t.rule.Seen != p.scope, seesFlags: p.seesRetainFlags(c), retained: map[string]retainedValue{},
-		stale: t.rule.past.stale,
+func (r *Rule) beginPast(c *raw.Conn) {
+	r.Lock()
+	defer r.Unlock()
+	x := past{
+		began: time.Now(), isNew: r.Facts.Seen != r.scope, seesFlags: r.wantsRetainFlags() && c.Version == packet.V5,
+		retained: map[string]retainedValue{}, stale: r.past.stale,
 	}
 	if x.stale == nil {
 		x.stale = map[string]bool{}
-		for hash := range strings.FieldsSeq(t.rule.Stale) {
+		for hash := range strings.FieldsSeq(r.Facts.Stale) {
 			x.stale[hash] = true
 		}
 	}
-	if p.known != nil && p.device == nil { // the broker cannot read encrypted values
+	if r.Values != nil && !r.probe.Encrypts() { // the broker cannot read encrypted values
 		x.copies = map[string]reading.Reading{}
 		x.heard = map[string]bool{}
 	}
-	t.rule.past = x
+	r.past = x
 }
 
 // admit returns the values of a message that the rule must judge now.
-func (x *rulePast) admit(
+func (x *past) admit(
 	values []reading.Reading, m *packet.Publish, at time.Time, judge func(*reading.Reading) verdict,
 ) []reading.Reading {
 	age := at.Sub(x.began)
@@ -95,11 +94,11 @@ func (x *rulePast) admit(
 		if verdict == noValue || (x.seesFlags && x.isStaleCopy(key, m, verdict == bad, age)) {
 			return true
 		}
-		if x.heard == nil || len(x.heard)+len(x.copies) >= maxDevices {
+		if x.heard == nil || len(x.heard)+len(x.copies) >= track.MaxDevices {
 			return false
 		}
 		isFirst := x.copies[key].Topic != v.Topic && !x.heard[key]
-		if m.Retain() && isFirst && (age < retainedQuiet || !x.seesFlags) {
+		if m.Retain() && isFirst && (age < track.RetainedQuiet || !x.seesFlags) {
 			x.copies[key] = v
 			return true
 		}
@@ -110,7 +109,7 @@ func (x *rulePast) admit(
 
 // isStaleCopy follows the retained message of a quantity. It reports whether m is a copy of a retained message that
 // the rule has seen contradicted.
-func (x *rulePast) isStaleCopy(key string, m *packet.Publish, isBad bool, age time.Duration) bool {
+func (x *past) isStaleCopy(key string, m *packet.Publish, isBad bool, age time.Duration) bool {
 	if !m.Retain() {
 		x.noteNewer(key, isBad)
 		return false
@@ -120,7 +119,7 @@ func (x *rulePast) isStaleCopy(key string, m *packet.Publish, isBad bool, age ti
 	_, _ = h.Write([]byte(key)) // never fails
 	_, _ = h.Write(m.Payload())
 	now := retainedValue{strconv.FormatUint(h.Sum64(), 36), isBad}
-	if isKnown || len(x.retained) < maxDevices {
+	if isKnown || len(x.retained) < track.MaxDevices {
 		x.retained[key] = now
 	}
 	if !isKnown && age < copiesWithin {
@@ -132,25 +131,25 @@ func (x *rulePast) isStaleCopy(key string, m *packet.Publish, isBad bool, age ti
 }
 
 // isStale reports whether a known value comes from a retained message that the rule has seen contradicted.
-func (x *rulePast) isStale(v *Known) bool {
+func (x *past) isStale(v *Known) bool {
 	return v.OnlyRetained && x.stale[x.retained[keyOf(v.Quantity)].hash]
 }
 
 // noteNewer marks the retained message of a quantity as stale if a newer value contradicts it.
-func (x *rulePast) noteNewer(key string, isBad bool) {
+func (x *past) noteNewer(key string, isBad bool) {
 	if before, isKnown := x.retained[key]; isKnown && before.isBad != isBad && len(x.stale) < maxStale {
 		x.stale[before.hash] = true
 	}
 }
 
-func (x *rulePast) noteCleared(topic string) {
-	if x.heard != nil && len(x.heard) < maxDevices {
+func (x *past) noteCleared(topic string) {
+	if x.heard != nil && len(x.heard) < track.MaxDevices {
 		x.heard[topic] = true
 	}
 }
 
 // rememberStale returns the hashes to store. It forgets those of messages that the broker no longer retains.
-func (x *rulePast) rememberStale(now time.Time) string {
+func (x *past) rememberStale(now time.Time) string {
 	if len(x.stale) > 0 && now.Sub(x.began) >= copiesWithin {
 		kept := map[string]bool{}
 		for _, v := range x.retained {
@@ -165,19 +164,19 @@ func (x *rulePast) rememberStale(now time.Time) string {
 
 // catchUp judges the values from before the connection, once the broker knows them. Its own value of a quantity beats
 // a retained copy, and a live message beats both.
-func (r *Run) catchUp(t *deviceTable, now time.Time) {
-	t.mu.Lock()
-	t.rule.Stale = t.rule.past.rememberStale(now)
-	isDone := t.rule.past.heard == nil
-	t.mu.Unlock()
+func (r *run) catchUp(now time.Time) {
+	r.Lock()
+	r.Facts.Stale = r.past.rememberStale(now)
+	isDone := r.past.heard == nil
+	r.Unlock()
 	if isDone {
 		return
 	}
 	filter := r.filter()
-	known, ready := r.known(func(v *reading.Reading) bool { return isDevice(filter, v.Topic) && r.covers(v.Quantity, v.Path) })
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	x := &t.rule.past
+	known, ready := r.Values(func(v *reading.Reading) bool { return track.IsDevice(filter, v.Topic) && r.covers(v.Quantity, v.Path) })
+	r.Lock()
+	defer r.Unlock()
+	x := &r.past
 	if !ready || x.heard == nil {
 		return
 	}
@@ -192,7 +191,7 @@ func (r *Run) catchUp(t *deviceTable, now time.Time) {
 				delete(x.copies, key)
 			}
 		case v.MayBeOld && !x.isNew, r.distrusts(&v.Reading):
-		case t.hasHeard(&v):
+		case r.hasHeard(&v):
 			delete(x.copies, key)
 		default:
 			x.copies[key] = v.Reading
@@ -200,16 +199,16 @@ func (r *Run) catchUp(t *deviceTable, now time.Time) {
 	}
 	for key, v := range x.copies {
 		if !x.heard[key] && !x.heard[v.Topic] {
-			r.noteValue(t, &v, now, true)
+			r.noteValue(&v, now, true)
 		}
 	}
 	x.copies = nil
 	x.heard = nil
-	t.rule.Stale = x.rememberStale(now)
+	r.Facts.Stale = x.rememberStale(now)
 }
 
-// hasHeard reports whether the rule has heard a known value, or a newer one. mu is held.
-func (t *deviceTable) hasHeard(v *Known) bool {
-	d := t.all[keyOf(v.Quantity)]
-	return d != nil && v.At.UnixMilli() <= max(d.Heard, d.Value.GoodAt)
+// hasHeard reports whether the rule has heard a known value, or a newer one. The table is locked.
+func (r *Rule) hasHeard(v *Known) bool {
+	d := r.All[keyOf(v.Quantity)]
+	return d != nil && v.At.UnixMilli() <= max(d.Heard, d.GoodAt)
 }

@@ -1,4 +1,4 @@
-package probe
+package rule
 
 import (
 	"cmp"
@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/monitor/track"
 	"github.com/myelin-mqtt/myelin/internal/payload/reading"
 )
 
@@ -39,117 +40,113 @@ type lastSample struct {
 }
 
 // noteValue records a value that has no time of its own, such as one of the broker's current values.
-func (p *Probe) noteValue(t *deviceTable, v *reading.Reading, at time.Time, retained bool) {
-	p.noteSample(t, &valueSample{Reading: *v, at: at, retained: retained})
+func (r *Rule) noteValue(v *reading.Reading, at time.Time, retained bool) {
+	r.noteSample(&valueSample{Reading: *v, at: at, retained: retained})
 }
 
 // noteSample judges a value, or lets it wait. The table is locked.
-func (p *Probe) noteSample(t *deviceTable, s *valueSample) {
+func (r *Rule) noteSample(s *valueSample) {
 	key := keyOf(s.Quantity)
-	x := p.termsOf(s.Topic, s.item)
+	x := r.termsOf(s.Topic, s.item)
 	isOld := s.taken != 0 && s.at.Sub(time.UnixMilli(s.taken)) > bufferedAfter
-	isLate := s.taken != 0 && t.rule.latest[key] != nil && s.taken < t.rule.latest[key].taken
-	if !x.isUnknown && !isLate && (!isOld || s.retained) && t.rule.waiting[key] == nil {
-		p.judgeSample(t, s, x)
+	isLate := s.taken != 0 && r.latest[key] != nil && s.taken < r.latest[key].taken
+	if !x.isUnknown && !isLate && (!isOld || s.retained) && r.waiting[key] == nil {
+		r.judgeSample(s, x)
 		return
 	}
-	if t.rule.waiting == nil {
-		t.rule.waiting = map[string][]valueSample{}
+	if r.waiting == nil {
+		r.waiting = map[string][]valueSample{}
 	}
-	t.rule.waiting[key] = append(t.rule.waiting[key], *s)
-	t.rule.waitingCount++
-	if t.rule.waitingCount >= maxWaiting {
-		if p.UsesUsers() {
-			p.users.CatchUp()
+	r.waiting[key] = append(r.waiting[key], *s)
+	r.waitingCount++
+	if r.waitingCount >= maxWaiting {
+		if r.usesUsers() {
+			r.Users.CatchUp()
 		}
-		p.judgeAllWaiting(t)
+		r.judgeAllWaiting()
 	}
 }
 
 // awaitSenders waits until the broker knows who has published the waiting values.
-func (p *Probe) awaitSenders(t *deviceTable) {
-	t.mu.Lock()
-	isWaiting := t.rule.waitingCount > 0
-	t.mu.Unlock()
-	if isWaiting && p.UsesUsers() {
-		p.users.CatchUp()
+func (r *Rule) awaitSenders() {
+	r.Lock()
+	isWaiting := r.waitingCount > 0
+	r.Unlock()
+	if isWaiting && r.usesUsers() {
+		r.Users.CatchUp()
 	}
 }
 
-// JudgeWaiting judges the values that wait for the next run. Call it before the devices are written for the last time.
-func (p *Probe) JudgeWaiting() {
-	t := &p.listener.table
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	p.judgeAllWaiting(t)
+// JudgeWaiting implements track.Tracker.
+func (r *Rule) JudgeWaiting() {
+	r.Lock()
+	defer r.Unlock()
+	r.judgeAllWaiting()
 }
 
 // judgeAllWaiting implements JudgeWaiting. The table is locked.
-func (p *Probe) judgeAllWaiting(t *deviceTable) {
-	for key := range t.rule.waiting {
-		p.judgeWaitingOf(t, key)
+func (r *Rule) judgeAllWaiting() {
+	for key := range r.waiting {
+		r.judgeWaitingOf(key)
 	}
 }
 
 // judgeSettled judges the values that have waited long enough. The table is locked.
-func (p *Probe) judgeSettled(t *deviceTable, now time.Time) {
-	for key, all := range t.rule.waiting {
+func (r *Rule) judgeSettled(now time.Time) {
+	for key, all := range r.waiting {
 		if now.Sub(all[len(all)-1].at) >= settleTime || now.Sub(all[0].at) >= longestWait {
-			p.judgeWaitingOf(t, key)
+			r.judgeWaitingOf(key)
 		}
 	}
 }
 
 // judgeWaitingOf judges the waiting values of one quantity. The table is locked.
-func (p *Probe) judgeWaitingOf(t *deviceTable, key string) {
-	all := t.rule.waiting[key]
-	delete(t.rule.waiting, key)
-	t.rule.waitingCount -= len(all)
-	if t.rule.waitingCount == 0 {
-		t.rule.waiting = nil // a map keeps its memory
+func (r *Rule) judgeWaitingOf(key string) {
+	all := r.waiting[key]
+	delete(r.waiting, key)
+	r.waitingCount -= len(all)
+	if r.waitingCount == 0 {
+		r.waiting = nil // a map keeps its memory
 	}
-	x := p.termsOf(all[0].Topic, all[0].item)
-	if p.Time != "" {
-		p.judgeBuffered(t, key, all, x)
+	x := r.termsOf(all[0].Topic, all[0].item)
+	if r.Time != "" {
+		r.judgeBuffered(key, all, x)
 		return
 	}
 	for i := range all {
-		p.judgeSample(t, &all[i], x)
+		r.judgeSample(&all[i], x)
 	}
 }
 
 // remember keeps a value as the latest of its quantity, if the rule needs that.
-func (p *Probe) remember(t *deviceTable, key string, s *valueSample, x terms) {
-	if !p.UsesUsers() && p.Time == "" {
+func (r *Rule) remember(key string, s *valueSample, x terms) {
+	if !r.usesUsers() && r.Time == "" {
 		return
 	}
-	last := t.rule.latest[key]
-	if last == nil && len(t.rule.latest) >= maxDevices {
-		t.rule.hasTooManyLatest = true
+	last := r.latest[key]
+	if last == nil && len(r.latest) >= track.MaxDevices {
+		r.hasTooManyLatest = true
 		return
 	}
 	if last == nil {
-		if t.rule.latest == nil {
-			t.rule.latest = map[string]*lastSample{}
-		}
 		last = new(lastSample)
-		t.rule.latest[key] = last
+		r.latest[key] = last
 	}
 	device := cmp.Or(s.Device, last.Device)
 	last.valueSample = *s
 	last.terms = x
 	last.Device = device
 	if device == "" {
-		last.Device = p.deviceOf(s.Topic)
+		last.Device = r.deviceOf(s.Topic)
 	}
 }
 
 // forgetSamples drops the latest values that pass a test, and reports whether there were any.
-func (t *ruleTable) forgetSamples(test func(*valueSample) bool) bool {
-	before := len(t.latest)
-	maps.DeleteFunc(t.latest, func(_ string, last *lastSample) bool { return test(&last.valueSample) })
-	t.hasTooManyLatest = t.hasTooManyLatest && len(t.latest) == before
-	return len(t.latest) < before
+func (r *Rule) forgetSamples(test func(*valueSample) bool) bool {
+	before := len(r.latest)
+	maps.DeleteFunc(r.latest, func(_ string, last *lastSample) bool { return test(&last.valueSample) })
+	r.hasTooManyLatest = r.hasTooManyLatest && len(r.latest) == before
+	return len(r.latest) < before
 }
 
 // sortByTime orders readings by their own times.

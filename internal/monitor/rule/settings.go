@@ -1,4 +1,4 @@
-package probe
+package rule
 
 import (
 	"cmp"
@@ -10,15 +10,18 @@ import (
 	"strings"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/payload/reading"
 )
 
-// A rule is a probe of the kind "value". This file checks its settings, judges one value, and has its words.
+// This file checks the settings of a rule, judges one value, and puts the condition into words.
+
+// settings is the Check of a rule.
+type settings probe.Check
 
 const (
-	// KindValue is the kind of a rule.
-	KindValue = "value"
 	// AnyField, as the only Field, selects the fields by their meaning. Is must then be IsAlarm or IsLowBattery.
 	AnyField     = "*"
 	IsAlarm      = "alarm"
@@ -32,104 +35,81 @@ const maxFields = 100
 // and falls with the temperature.
 const chargedBattery = reading.LowBattery + 10
 
-// IsRule reports whether the probe judges the values of devices.
-func (c *Check) IsRule() bool { return c.Kind == KindValue }
+func (c *settings) hasLimit() bool { return c.Above != nil || c.Below != nil || c.hasOwnLimits() }
 
-func (c *Check) hasLimit() bool { return c.Above != nil || c.Below != nil || c.hasOwnLimits() }
+func (c *settings) hasAnyField() bool { return slices.Contains(c.Field, AnyField) }
 
-func (c *Check) hasAnyField() bool { return slices.Contains(c.Field, AnyField) }
+// builder prepares a rule, and continues after errors.
+type builder struct {
+	*Rule
+	faults fault.Faults
+}
 
-// rule checks the settings of a rule, or that another kind has none of them.
-func (b *builder) rule() {
-	p := b.p
-	if !p.IsRule() {
-		b.refuse("requires the kind value", "`kind: value` with `field` and `silent` detects a value that is no longer updated", []setting{
-			{"field", len(p.Field) > 0}, {"above", p.Above != nil}, {"below", p.Below != nil}, {"is", p.Is != ""}, {"for", p.For != 0},
-			{"severity", p.Severity != ""},
-		})
-		b.refuse("requires the kind value", "", append(p.userSettings(), p.payloadSettings()...))
-		return
-	}
-	b.refuse("does not apply to the kind value", "", []setting{
-		{"publish", p.Publish != ""}, {"message", p.Message+p.MessageFile+p.MessageJSON != ""}, {"devices", len(p.Devices) > 0},
-		{"listen", p.Listen != 0},
-	})
-	if p.Subscribe == "" {
+func (b *builder) fault(key, hint, what string, args ...any) {
+	b.faults = append(b.faults, fault.Fault{Where: key, What: fmt.Sprintf(what, args...), Hint: hint})
+}
+
+// checkSettings validates the settings, and sets their defaults.
+func (b *builder) checkSettings() {
+	if b.Subscribe == "" {
 		b.fault("subscribe", "for example tele/+/SENSOR", "the kind value requires the topic of the values")
 	}
-	p.Severity = cmp.Or(p.Severity, "critical")
-	if p.Severity != "critical" && p.Severity != "warning" {
-		b.fault("severity", "use warning or critical", "unknown severity %.100q", p.Severity)
+	b.Severity = cmp.Or(b.Severity, "critical")
+	if b.Severity != "critical" && b.Severity != "warning" {
+		b.fault("severity", "use warning or critical", "unknown severity %.100q", b.Severity)
 	}
-	b.rulePayload()
-	p.scope = fmt.Sprintf("%q %q", p.Subscribe, p.Field)
-	if p.hasAnyField() {
-		p.scope += " " + p.Is
+	b.compilePayload()
+	b.scope = fmt.Sprintf("%q %q", b.Subscribe, b.Field)
+	if b.hasAnyField() {
+		b.scope += " " + b.Is
 	}
-	if p.selects() || p.Each != "" {
-		p.scope += fmt.Sprintf(" %q %q %q", p.Role, p.Attribute, p.listKey())
+	if b.selects() || b.Each != "" {
+		b.scope += fmt.Sprintf(" %q %q %q", b.Role, b.Attribute, b.listKey())
 	}
-	b.ruleUsers()
-	b.ruleFields()
-	b.ruleCondition()
+	b.checkUsers()
+	b.checkFields()
+	b.checkCondition()
 }
 
-// setting tells whether a key of a Check is set.
-type setting struct {
-	key   string
-	isSet bool
-}
-
-// refuse adds a fault for each of the settings that is set.
-func (b *builder) refuse(why, hint string, all []setting) {
-	for _, s := range all {
-		if s.isSet {
-			b.fault(s.key, hint, "%s", why)
-		}
-	}
-}
-
-func (b *builder) ruleFields() {
-	p := b.p
-	hasMeaning := p.Is == IsAlarm || p.Is == IsLowBattery
+func (b *builder) checkFields() {
+	hasMeaning := b.Is == IsAlarm || b.Is == IsLowBattery
 	switch {
-	case len(p.Field) > maxFields:
+	case len(b.Field) > maxFields:
 		b.fault("field", "", "a rule has at most %d fields", maxFields)
-	case slices.ContainsFunc(p.Field, func(f string) bool { return f == "" || len(f) > reading.MaxName }):
+	case slices.ContainsFunc(b.Field, func(f string) bool { return f == "" || len(f) > reading.MaxName }):
 		b.fault("field", "leave it out if the value is the whole payload", "must be 1 to %d bytes long", reading.MaxName)
-	case p.hasAnyField() && (len(p.Field) > 1 || !hasMeaning):
+	case b.hasAnyField() && (len(b.Field) > 1 || !hasMeaning):
 		b.fault("field", "or name the field, such as ENERGY.Power",
 			"%s must be the only field and requires `is: %s` or `is: %s`", AnyField, IsAlarm, IsLowBattery)
-	case !p.hasAnyField() && !p.isDeclared() && strings.Contains(strings.Join(p.Field, ""), AnyField):
+	case !b.hasAnyField() && !b.isDeclared() && strings.Contains(strings.Join(b.Field, ""), AnyField):
 		b.fault("field", "list each field, such as DS18B20-1.Temperature", "does not support wildcards")
 	}
 }
 
-func (b *builder) ruleCondition() {
-	p := b.p
+func (b *builder) checkCondition() {
 	const hint = "add a rule for each condition"
 	isFinite := func(x *float64) bool { return x == nil || (!math.IsNaN(*x) && !math.IsInf(*x, 0)) }
 	switch {
-	case !p.hasLimit() && p.Is == "" && p.Silent == 0:
+	case !b.hasLimit() && b.Is == "" && b.Silent == 0:
 		b.fault("kind", "for example `above: -15`, `is: true` or `silent: 15m`", "the kind value requires above, below, is or silent")
-	case p.Is != "" && p.hasLimit():
+	case b.Is != "" && b.hasLimit():
 		b.fault("is", hint, "cannot be combined with above or below")
-	case p.Silent != 0 && (p.hasLimit() || p.Is != ""):
+	case b.Silent != 0 && (b.hasLimit() || b.Is != ""):
 		b.fault("silent", hint, "cannot be combined with above, below or is")
-	case p.Silent != 0 && p.For != 0:
+	case b.Silent != 0 && b.For != 0:
 		b.fault("for", "", "cannot be combined with silent, which is the time without a value")
-	case !isFinite(p.Above):
+	case !isFinite(b.Above):
 		b.fault("above", "", "must be a finite number")
-	case !isFinite(p.Below):
+	case !isFinite(b.Below):
 		b.fault("below", "", "must be a finite number")
-	case p.Above != nil && p.Below != nil && *p.Below > *p.Above:
+	case b.Above != nil && b.Below != nil && *b.Below > *b.Above:
 		b.fault("below", "together they detect a value outside a range, such as `below: 2` and `above: 8`",
-			"every value is above %s or below %s", number(*p.Above), number(*p.Below))
-	case len(p.Is) > reading.MaxName || p.Is != strings.TrimSpace(p.Is):
+			"every value is above %s or below %s", number(*b.Above), number(*b.Below))
+	case len(b.Is) > reading.MaxName || b.Is != strings.TrimSpace(b.Is):
 		b.fault("is", "", "must be at most %d bytes, with no leading or trailing spaces", reading.MaxName)
-	case p.For < 0:
-		b.fault("for", "for example 10m", "%v is not a valid duration", p.For)
-	case p.Silent == 0 && p.ForgetAfter != 0:
+	case b.For < 0:
+		b.fault("for", "for example 10m", "%v is not a valid duration", b.For)
+	case b.Silent == 0 && b.ForgetAfter != 0:
 		b.fault("forget_after", "", "requires silent")
 	}
 }
@@ -146,7 +126,7 @@ const (
 )
 
 // covers reports whether the rule is about a value.
-func (c *Check) covers(v reading.Quantity, path string) bool {
+func (c *settings) covers(v reading.Quantity, path string) bool {
 	switch {
 	case reading.IsDeclared(v.Field) && !c.hasAnyField():
 		return slices.Contains(c.Field, v.Field)
@@ -171,7 +151,7 @@ func NamesField(fields []string, field, path string) bool {
 }
 
 // judge classifies a value that the rule covers.
-func (c *Check) judge(v *reading.Reading) verdict {
+func (c *settings) judge(v *reading.Reading) verdict {
 	switch {
 	case v.Raw && c.Silent == 0:
 		return unreadable
@@ -195,7 +175,7 @@ func (c *Check) judge(v *reading.Reading) verdict {
 var almostNumber = regexp.MustCompile(`^[-+−]?\d+([.,]\d+)?\D*$`)
 
 // judgeText classifies the value of a field that the rule names.
-func (c *Check) judgeText(text string) verdict {
+func (c *settings) judgeText(text string) verdict {
 	switch {
 	case c.Is != "" && isSame(c.Is, text):
 		return bad
@@ -234,7 +214,7 @@ func isPlaceholder(text string) bool {
 }
 
 // crossed returns the words for the limit that x has crossed, or "".
-func (c *Check) crossed(x float64) string {
+func (c *settings) crossed(x float64) string {
 	switch {
 	case c.Above != nil && x > *c.Above:
 		return c.aboveWords()
@@ -245,10 +225,11 @@ func (c *Check) crossed(x float64) string {
 }
 
 // Condition returns the words that follow "alert me when", or "" if the probe is no rule.
-func (c *Check) Condition() string {
+func Condition(check probe.Check) string {
+	c := settings(check)
 	var words string
 	switch {
-	case !c.IsRule():
+	case !check.IsRule():
 		return ""
 	case c.Silent > 0:
 		return fmt.Sprintf("no %s is received for %s", c.subject(), exactly(c.Silent))
@@ -265,16 +246,10 @@ func (c *Check) Condition() string {
 	return words
 }
 
-// WithTitle returns a rule that calls its declared value by the given name.
-func (c Check) WithTitle(title string) Check {
-	c.title = title
-	return c
-}
-
 // subject names the values that the rule covers.
-func (c *Check) subject() string {
-	if c.title != "" {
-		return c.title
+func (c *settings) subject() string {
+	if c.ValueTitle != "" {
+		return c.ValueTitle
 	}
 	if len(c.Field) == 0 && strings.ContainsAny(c.Subscribe, "+#") {
 		return "value"
@@ -294,13 +269,13 @@ func (c *Check) subject() string {
 }
 
 // badValues describes the values that match, as in "above 8 or below 2".
-func (c *Check) badValues() string {
+func (c *settings) badValues() string {
 	limits := slices.DeleteFunc([]string{c.aboveWords(), c.belowWords()}, func(words string) bool { return words == "" })
 	return cmp.Or(strings.Join(limits, " or "), c.Is)
 }
 
-func (c *Check) aboveWords() string { return limitWords("above", c.Above, c.AboveAttribute) }
-func (c *Check) belowWords() string { return limitWords("below", c.Below, c.BelowAttribute) }
+func (c *settings) aboveWords() string { return limitWords("above", c.Above, c.AboveAttribute) }
+func (c *settings) belowWords() string { return limitWords("below", c.Below, c.BelowAttribute) }
 
 // limitWords describes a limit, or returns "" if there is none. It never reveals the value of an attribute.
 func limitWords(side string, limit *float64, attribute string) string {

@@ -1,4 +1,4 @@
-package probe
+package rule
 
 import (
 	"cmp"
@@ -13,32 +13,32 @@ var generatedName = regexp.MustCompile(`^(.+): (?:detectors|batteries|(.+) (?:is
 
 // Title describes a rule with the label of its value, as in "Front door: alert when Contact is open". It starts with
 // the name of the rule if a user has chosen that.
-func (p *Probe) Title() string {
-	owner := p.Name
-	value := p.subject()
-	parts := generatedName.FindStringSubmatch(p.Name)
-	if parts != nil && len(p.Field) <= 1 && p.mayBeCalled(parts[2]) {
+func (r *Rule) Title() string {
+	owner := r.Name
+	value := r.subject()
+	parts := generatedName.FindStringSubmatch(r.Name)
+	if parts != nil && len(r.Field) <= 1 && r.mayBeCalled(parts[2]) {
 		owner = parts[1]
 		value = cmp.Or(parts[2], value) // only the name tells the value from its namesakes
 	}
-	c := p.Check
-	c.title = reading.ReadableName("", value, "") // see Match.label
-	if p.declarations != nil && p.isDeclared() {
-		c.title = reading.ReadableName(owner, value, p.declarations.Class(p.Field[0]))
-		c.Is = cmp.Or(p.declarations.Meaning(p.Field[0], p.Is), p.Is)
-	} else if len(p.Field) <= 1 && !p.hasAnyField() {
-		c.Is = StateInWords(p.Subscribe, cmp.Or(p.Field...), p.Is)
+	c := r.probe.Check
+	c.ValueTitle = reading.ReadableName("", value, "") // see probe.Match.Readable
+	if r.Declarations != nil && r.isDeclared() {
+		c.ValueTitle = reading.ReadableName(owner, value, r.Declarations.Class(r.Field[0]))
+		c.Is = cmp.Or(r.Declarations.Meaning(r.Field[0], r.Is), r.Is)
+	} else if len(r.Field) <= 1 && !r.hasAnyField() {
+		c.Is = StateInWords(r.Subscribe, cmp.Or(r.Field...), r.Is)
 	}
-	return owner + ": alert when " + c.Condition()
+	return owner + ": alert when " + Condition(c)
 }
 
 // mayBeCalled reports whether a value in the name of a rule fits what the rule checks. A user may have chosen a name
 // that only looks generated. The sensor may precede the value in either text.
-func (p *Probe) mayBeCalled(value string) bool {
+func (r *Rule) mayBeCalled(value string) bool {
 	if value == "" {
-		return p.hasAnyField()
+		return r.hasAnyField()
 	}
-	return strings.HasSuffix(value, p.subject()) || strings.HasSuffix(p.subject(), value)
+	return strings.HasSuffix(value, r.subject()) || strings.HasSuffix(r.subject(), value)
 }
 
 // StateInWords returns what a text stands for in an undeclared value, such as open for false, or else the text.

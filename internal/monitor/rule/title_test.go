@@ -1,6 +1,10 @@
-package probe
+package rule
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+)
 
 func TestTitleOfARule(t *testing.T) {
 	for _, c := range []struct{ name, field, want string }{
@@ -11,7 +15,7 @@ func TestTitleOfARule(t *testing.T) {
 		{"Garage: car is", "distance", "Garage: car is: alert when Distance is above 3"},
 		{"Garage: detectors", "distance", "Garage: detectors: alert when Distance is above 3"},
 	} {
-		p := Probe{Check: Check{Name: c.name, Kind: KindValue, Subscribe: "a/b", Field: []string{c.field}, Above: new(3.0)}}
+		p := newRuleBench(t, probe.Check{Name: c.name, Subscribe: "a/b", Field: []string{c.field}, Above: new(3.0)})
 		if got := p.Title(); got != c.want {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
 		}

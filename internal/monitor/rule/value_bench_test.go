@@ -1,6 +1,6 @@
 //go:build unix
 
-package probe
+package rule
 
 import (
 	"fmt"
@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -17,8 +18,12 @@ import (
 func BenchmarkRule(b *testing.B) {
 	for _, c := range []struct {
 		name string
-		Check
-	}{{"none match", Check{Above: new(0.0)}}, {"all match", Check{Above: new(-20.0)}}, {"silent", Check{Silent: 15 * time.Minute}}} {
+		probe.Check
+	}{
+		{"none match", probe.Check{Above: new(0.0)}},
+		{"all match", probe.Check{Above: new(-20.0)}},
+		{"silent", probe.Check{Silent: 15 * time.Minute}},
+	} {
 		c.Subscribe = "tele/+/SENSOR"
 		c.Field = []string{"DS18B20.Temperature"}
 		for _, devices := range []int{10_000, 100_000} {
@@ -27,7 +32,7 @@ func BenchmarkRule(b *testing.B) {
 	}
 }
 
-func benchmarkRule(b *testing.B, c Check, devices int) {
+func benchmarkRule(b *testing.B, c probe.Check, devices int) {
 	const runs = 30
 	payload := []byte(`{"Time":"2026-12-20T03:12:05","DS18B20":{"Id":"0316A279D0FF","Temperature":-18.5},"TempUnit":"C"}`)
 	before := liveHeap()

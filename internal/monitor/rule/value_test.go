@@ -1,12 +1,12 @@
-package probe
+package rule
 
 import (
 	"bytes"
-	"fmt"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/payload/reading"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -14,33 +14,33 @@ import (
 // ruleBench drives a rule without a connection, and keeps its file as the monitor does.
 type ruleBench struct {
 	testing.TB
-	*Probe
-	now   time.Time
-	file  bytes.Buffer
-	users Users
+	*Rule
+	now        time.Time
+	file       bytes.Buffer
+	users      Users
+	isDiscreet bool
 }
 
-func newRuleBench(t testing.TB, c Check) *ruleBench {
+func newRuleBench(t testing.TB, c probe.Check) *ruleBench {
 	b := &ruleBench{TB: t, now: time.Now()}
 	b.load(c)
 	return b
 }
 
 // load starts the rule anew from its file.
-func (b *ruleBench) load(c Check) {
-	c.Kind = KindValue
-	c.Target = "mqtt://localhost"
-	var err error
-	if b.Probe, err = Compile(c, Options{Users: b.users}); err != nil {
-		b.Fatal(err)
-	}
+func (b *ruleBench) load(c probe.Check) {
+	b.Rule = compile(b, c, probe.Options{Discreet: b.isDiscreet}, Options{Users: b.users})
 	if b.file.Len() > 0 {
 		if err := b.ReadDevices(bytes.NewReader(b.file.Bytes())); err != nil {
 			b.Fatal(err)
 		}
 	}
-	b.listener.table.begin(b.now, ruleFilter, nil)
-	b.start(Occasion{}).adopt(&b.listener.table, b.now)
+	b.Begin(b.now, tableFilter, nil)
+	b.start().adopt(b.now)
+}
+
+func (b *ruleBench) start() *run {
+	return &run{b.Rule, &probe.Result{Values: map[string]float64{}}, b.Subscribe}
 }
 
 func (b *ruleBench) hear(m packet.Message) {
@@ -48,13 +48,13 @@ func (b *ruleBench) hear(m packet.Message) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	b.hearValues(&b.listener.table, "", b.now, p)
+	b.hearValues("", b.now, p)
 }
 
 // check runs the rule, and returns its message or its failure.
 func (b *ruleBench) check() string {
-	r := b.start(Occasion{})
-	err := r.checkValues(&b.listener.table, b.now)
+	r := b.start()
+	err := r.checkValues(b.now)
 	if b.DevicesChanged() {
 		if err := b.AppendDevices(&b.file); err != nil {
 			b.Fatal(err)
@@ -63,12 +63,12 @@ func (b *ruleBench) check() string {
 	if err != nil {
 		return err.Error()
 	}
-	return r.Result.Message
+	return r.result.Message
 }
 
 // play performs the lines of a script. A line is a duration, "= RESULT", "forget DEVICE", "restart", or
 // "[retained |replayed ]TOPIC PAYLOAD".
-func (b *ruleBench) play(c Check, script string) {
+func (b *ruleBench) play(c probe.Check, script string) {
 	for line := range strings.Lines(strings.TrimSpace(script)) {
 		line = strings.TrimSpace(line)
 		word, rest, _ := strings.Cut(line, " ")
@@ -102,9 +102,9 @@ func (b *ruleBench) play(c Check, script string) {
 }
 
 func TestRules(t *testing.T) {
-	leak := Check{Subscribe: "z/#", Field: []string{"water_leak"}, Is: "true"}
+	leak := probe.Check{Subscribe: "z/#", Field: []string{"water_leak"}, Is: "true"}
 	for name, c := range map[string]struct {
-		Check
+		probe.Check
 		script string
 	}{
 		"a short match is reported, however late the run": {leak, `
@@ -128,7 +128,7 @@ func TestRules(t *testing.T) {
 			replayed z/cellar {"water_leak":false}
 			1h
 			= cellar: water_leak is ON`},
-		"a payload that is not JSON": {Check{Subscribe: "shed", Field: []string{"t"}, Above: new(30.0)}, `
+		"a payload that is not JSON": {probe.Check{Subscribe: "shed", Field: []string{"t"}, Above: new(30.0)}, `
 			shed online
 			shed booted v1.2, IP 10.0.0.7
 			shed error 5
@@ -142,18 +142,18 @@ func TestRules(t *testing.T) {
 			restart
 			shed error 5
 			=`},
-		"a state in place of JSON": {Check{Subscribe: "cellar", Field: leak.Field, Is: "true"}, `
+		"a state in place of JSON": {probe.Check{Subscribe: "cellar", Field: leak.Field, Is: "true"}, `
 			cellar online
 			cellar offline
 			= no value seen yet
 			cellar OFF
 			= cellar: the rule cannot read water_leak, because the payload is not a JSON object: "OFF"`},
-		"a payload that is not a number": {Check{Subscribe: "shed/t", Above: new(30.0)}, `
+		"a payload that is not a number": {probe.Check{Subscribe: "shed/t", Above: new(30.0)}, `
 			shed/t t=35
 			= shed/t: the rule cannot read t, because the payload is not a number: "t=35"
 			shed/t 21
 			=`},
-		"text beside JSON that lacks the field so far": {Check{Subscribe: "cellar", Field: leak.Field, Is: "true"}, `
+		"text beside JSON that lacks the field so far": {probe.Check{Subscribe: "cellar", Field: leak.Field, Is: "true"}, `
 			cellar version 2
 			cellar {"battery":90}
 			cellar error 5
@@ -161,23 +161,23 @@ func TestRules(t *testing.T) {
 		"text under a wildcard": {leak, `
 			z/plug/power 21.5
 			= no value seen yet`},
-		"bare numbers on one topic of each device": {Check{Subscribe: "freezers/+", Field: []string{"t"}, Above: new(-15.0)}, `
+		"bare numbers on one topic of each device": {probe.Check{Subscribe: "freezers/+", Field: []string{"t"}, Above: new(-15.0)}, `
 			freezers/a 21.5
 			= a: the rule cannot read t, because the payload is not a JSON object: "21.5"
 			freezers/b {"t":-20}
 			=`},
-		"bare numbers under a wide filter": {Check{Subscribe: "s/#", Field: []string{"temp"}, Above: new(-15.0)}, `
+		"bare numbers under a wide filter": {probe.Check{Subscribe: "s/#", Field: []string{"temp"}, Above: new(-15.0)}, `
 			s/plug/power 40
 			= no value seen yet
 			s/freezer/temp 21.5
 			= freezer/temp: the rule cannot read temp, because the payload is not a JSON object: "21.5"`},
-		"other topics of a Tasmota": {Check{Subscribe: "+/plug/+", Field: []string{"ENERGY.Power"}, Above: new(0.0)}, `
+		"other topics of a Tasmota": {probe.Check{Subscribe: "+/plug/+", Field: []string{"ENERGY.Power"}, Above: new(0.0)}, `
 			stat/plug/POWER 1
 			= no value seen yet`},
-		"JSON for a rule without a field": {Check{Subscribe: "shed/t", Above: new(30.0)}, `
+		"JSON for a rule without a field": {probe.Check{Subscribe: "shed/t", Above: new(30.0)}, `
 			shed/t {"t":35}
 			= shed/t: the rule cannot read t, because the payload is not a number: "{\"t\":35}"`},
-		"a door": {Check{Subscribe: "zigbee2mqtt/#", Field: []string{"contact"}, Is: "false"}, `
+		"a door": {probe.Check{Subscribe: "zigbee2mqtt/#", Field: []string{"contact"}, Is: "false"}, `
 			zigbee2mqtt/door {"contact":false}
 			= door: contact is false (open)`},
 		"forget": {leak, `
@@ -203,14 +203,14 @@ func TestRules(t *testing.T) {
 			z/0x12
 			= 0x12: water_leak is true
 			=`},
-		"a rename under one topic": {Check{Subscribe: "z/cellar", Field: leak.Field, Is: "true"}, `
+		"a rename under one topic": {probe.Check{Subscribe: "z/cellar", Field: leak.Field, Is: "true"}, `
 			z/cellar
 			= the topic z/cellar was cleared, and no value has come since
 			restart
 			= the topic z/cellar was cleared, and no value has come since
 			z/cellar {"water_leak":false}
 			=`},
-		"for, with a Tasmota": {Check{Subscribe: "+/plug/+", Field: []string{"ENERGY.Power"}, Above: new(0.0), For: time.Hour}, `
+		"for, with a Tasmota": {probe.Check{Subscribe: "+/plug/+", Field: []string{"ENERGY.Power"}, Above: new(0.0), For: time.Hour}, `
 			tele/plug/SENSOR {"ENERGY":{"Power":1840}}
 			59m
 			=
@@ -227,18 +227,18 @@ func TestRules(t *testing.T) {
 			= plug: Power has been 1840 W, above 0
 			1m
 			=`},
-		"two sensors stay two": {Check{Subscribe: "hub/+", Is: "open"}, `
+		"two sensors stay two": {probe.Check{Subscribe: "hub/+", Is: "open"}, `
 			hub/front OPEN
 			hub/back closed
 			1h
 			= front: front is OPEN`},
-		"a range": {Check{Subscribe: "fridge/t", Below: new(2.0), Above: new(8.0)}, `
+		"a range": {probe.Check{Subscribe: "fridge/t", Below: new(2.0), Above: new(8.0)}, `
 			fridge/t 8
 			fridge/t 2
 			=
 			fridge/t 1.5
 			= fridge/t: t is 1.5, below 2`},
-		"not updated": {Check{Subscribe: "tele/+/SENSOR", Field: []string{"t"}, Silent: 15 * time.Minute}, `
+		"not updated": {probe.Check{Subscribe: "tele/+/SENSOR", Field: []string{"t"}, Silent: 15 * time.Minute}, `
 			= no value seen yet
 			16m
 			= tele/+/SENSOR: no t has come for 15 min
@@ -251,13 +251,13 @@ func TestRules(t *testing.T) {
 			= freezer: no t has come for 15 min
 			tele/freezer/SENSOR {"t":-18}
 			=`},
-		"alarms": {Check{Subscribe: "z/#", Field: []string{AnyField}, Is: IsAlarm}, `
+		"alarms": {probe.Check{Subscribe: "z/#", Field: []string{AnyField}, Is: IsAlarm}, `
 			z/siren {"alarm":true}
 			= no value seen yet
 			z/meter {"gas":1}
 			z/hall {"smoke":true,"carbon_monoxide":false}
 			= hall: smoke is true`},
-		"batteries": {Check{Subscribe: "#", Field: []string{AnyField}, Is: IsLowBattery}, `
+		"batteries": {probe.Check{Subscribe: "#", Field: []string{AnyField}, Is: IsLowBattery}, `
 			shelly/status/devicepower:0 {"battery":{"percent":0},"external":{"present":true}}
 			door {"battery":21,"battery_low":false}
 			=
@@ -275,7 +275,7 @@ func TestRules(t *testing.T) {
 }
 
 func TestChangedRuleKeepsWhatStillMatches(t *testing.T) {
-	c := Check{Subscribe: "t/+", Above: new(0.0)}
+	c := probe.Check{Subscribe: "t/+", Above: new(0.0)}
 	b := newRuleBench(t, c)
 	b.play(c, "t/a 5\nt/b 20\n= 2 devices: a: a is 5, above 0; b: b is 20, above 0")
 	c.Above = new(10.0)
@@ -285,9 +285,10 @@ func TestChangedRuleKeepsWhatStillMatches(t *testing.T) {
 }
 
 func TestRuleOnAnotherServerShowsNoPayload(t *testing.T) {
-	c := Check{Subscribe: "t/+", Field: []string{"t"}, Above: new(0.0)}
+	c := probe.Check{Subscribe: "t/+", Field: []string{"t"}, Above: new(0.0)}
 	b := newRuleBench(t, c)
-	b.discreet = true
+	b.isDiscreet = true
+	b.load(c)
 	b.play(c, `t/a {"t":4.711}`+"\n= a: t is above 0")
 	if strings.Contains(b.file.String(), "4.711") {
 		t.Errorf("the file has the value: %s", &b.file)
@@ -295,53 +296,31 @@ func TestRuleOnAnotherServerShowsNoPayload(t *testing.T) {
 }
 
 func TestRuleOnAnotherServerQuotesNoText(t *testing.T) {
-	c := Check{Subscribe: "a", Field: []string{"t"}, Above: new(0.0)}
+	c := probe.Check{Subscribe: "a", Field: []string{"t"}, Above: new(0.0)}
 	b := newRuleBench(t, c)
-	b.discreet = true
+	b.isDiscreet = true
+	b.load(c)
 	b.play(c, "a t=4.711\n= a: the rule cannot read t, because the payload is not a JSON object")
 }
 
 func TestHealthyDevicesAreNotWritten(t *testing.T) {
-	for _, c := range []Check{{Subscribe: "t/+", Above: new(9.0)}, {Subscribe: "t/+", Silent: 15 * time.Minute}} {
+	for _, c := range []probe.Check{{Subscribe: "t/+", Above: new(9.0)}, {Subscribe: "t/+", Silent: 15 * time.Minute}} {
 		b := newRuleBench(t, c)
 		b.play(c, "t/a 1\n=")
 		size := b.file.Len()
 		b.play(c, strings.Repeat("4m\n=\n1m\nt/a 2\n=\n", 20))
 		if b.file.Len() != size || b.NeedsRewrite() {
-			t.Errorf("%s: the file has grown from %d to %d bytes", b.Condition(), size, b.file.Len())
-		}
-	}
-}
-
-func TestStatesAreValues(t *testing.T) {
-	payload := `{"leak":true,"state":"OFF","text":"dry",`
-	for i := range maxValues {
-		payload += fmt.Sprintf(`"on%d":true,`, i)
-	}
-	r := compile(t, Check{Target: "mqtt://localhost"}).start(Occasion{})
-	r.noteBody([]byte(payload + `"z":7}`))
-	if v := r.Result.Values; v["payload.leak"] != 1 || v["payload.z"] != 7 || len(v) != maxValues {
-		t.Errorf("got %v, want the number and the first states", v)
-	}
-}
-
-func TestStatesOfFrigateAndZWave(t *testing.T) {
-	for text, want := range map[string]bool{
-		"stopped": true, `{"value":false,"status":"Dead"}`: true, `{"time":1,"value":false}`: true,
-		`{"value":true,"status":"Asleep"}`: false, `{"value":true,"status":"Awake"}`: false,
-	} {
-		if got, err := new(Probe).saysOffline(text); got != want || err != nil {
-			t.Errorf("%s: got offline %v, %v; want %v", text, got, err, want)
+			t.Errorf("%s: the file has grown from %d to %d bytes", Condition(b.probe.Check), size, b.file.Len())
 		}
 	}
 }
 
 func TestOneMessageCannotFillARule(t *testing.T) {
-	b := newRuleBench(t, Check{Subscribe: "z/#", Field: []string{AnyField}, Is: IsLowBattery})
+	b := newRuleBench(t, probe.Check{Subscribe: "z/#", Field: []string{AnyField}, Is: IsLowBattery})
 	const low = `{"battery":{"percent":1}}`
 	b.hear(packet.Message{Topic: "z/many", Payload: []byte("[" + strings.Repeat(low+",", 2*maxCovered) + low + "]")})
 	b.hear(packet.Message{Topic: "z/" + strings.Repeat("x", longestTopic), Payload: []byte(low)})
-	if table := &b.listener.table; len(table.all) != maxCovered || table.rule.unread != 2 {
-		t.Errorf("got %d entries and %d unread messages, want %d and 2", len(table.all), table.rule.unread, maxCovered)
+	if len(b.All) != maxCovered || b.unread != 2 {
+		t.Errorf("got %d entries and %d unread messages, want %d and 2", len(b.All), b.unread, maxCovered)
 	}
 }

@@ -1,265 +1,226 @@
-package probe
+package track
 
 import (
 	"bufio"
+	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/statefile"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 )
 
-// deviceHead is the first line of a section in a device file. It is followed by one deviceLine for each device, and a
-// final deviceLine with End set. The first section lists all devices. Each later section lists the devices whose
-// durableState has changed since the previous section.
-type deviceHead struct {
+// The file of a probe consists of sections, as package statefile describes them. A section has a sectionHead, a line
+// for each device, and a last line with End set. The first section lists all devices. Each later section lists the
+// devices that have changed since the previous one.
+
+const (
+	fileVersion = 1
+	// spareLines is how many more lines than devices may be appended to the file of a rule.
+	spareLines = 1000
+)
+
+type sectionHead struct {
 	Version  int           `json:"version"`
 	Probe    string        `json:"probe"`
 	Kind     string        `json:"kind"`
 	Filter   string        `json:"filter"`
 	Listened time.Duration `json:"listened"`
-	Rule     ruleFacts     `json:"rule,omitzero"`
-	Ended    []Match       `json:"ended,omitempty"` // those that earlier sections lack
+	Rule     RuleFacts     `json:"rule,omitzero"`
+	Ended    []probe.Match `json:"ended,omitempty"` // those that earlier sections lack
 }
 
+// RuleFacts is what is stored about a rule as a whole. Package rule defines the contents.
+type RuleFacts struct {
+	Seen    string `json:"seen,omitempty"`    // the scope in which a value was seen
+	Cleared string `json:"cleared,omitempty"` // the rule's only topic, if no value has come since it was cleared
+	Stale   string `json:"stale,omitempty"`   // the hashes of retained messages that a later value has contradicted
+}
+
+// deviceLine is a line of a section. The fields of the device's entry stand between Name and Gaps.
 type deviceLine struct {
-	Name string `json:"name,omitempty"`
-	device
+	Name string   `json:"name,omitempty"`
 	Gaps []uint32 `json:"gaps,omitempty"`
 	End  bool     `json:"end,omitempty"`
 }
 
-const deviceVersion = 1
+// fileState is what the file has of a table, apart from its entries.
+type fileState struct {
+	facts         RuleFacts
+	emptyReported bool
+	ends          int // the first elements of Table.ended
+	appended      int // devices since the file was written whole
+}
 
-// WatchesDevices reports whether the probe's kind monitors devices.
-func (p *Probe) WatchesDevices() bool { return p.Kind == "silence" || p.Kind == "online" || p.IsRule() }
-
-// tableKind tells which probes can use each other's devices.
-func (p *Probe) tableKind() string {
-	if p.IsRule() && p.Silent > 0 {
-		return KindValue + " silent"
+// kind tells which probes can use each other's devices.
+func (t *Table[E, P]) kind() string {
+	if t.probe.IsRule() && t.probe.Silent > 0 {
+		return probe.KindValue + " silent"
 	}
-	return p.Kind
+	return t.probe.Kind
 }
 
-// KnowsDevices reports whether there are devices to store.
-func (p *Probe) KnowsDevices() bool {
-	t := &p.listener.table
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.filter != ""
+// KnowsDevices implements Tracker.
+func (t *Table[E, P]) KnowsDevices() bool {
+	t.Lock()
+	defer t.Unlock()
+	return t.Filter != ""
 }
 
-// spareLines is how many more lines than devices may be appended to the file of a rule.
-const spareLines = 1000
-
-// NeedsRewrite reports whether the regular save should write all devices. A rule appends all that a crash must not
-// lose, so its file is rewritten only to shrink it.
-func (p *Probe) NeedsRewrite() bool {
-	t := &p.listener.table
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.filter != "" && (!p.IsRule() || t.appended > len(t.all)+spareLines)
+// NeedsRewrite implements Tracker. A rule appends all that a crash must not lose, so its file is rewritten only to
+// shrink it.
+func (t *Table[E, P]) NeedsRewrite() bool {
+	t.Lock()
+	defer t.Unlock()
+	return t.Filter != "" && (!t.probe.IsRule() || t.file.appended > len(t.All)+spareLines)
 }
 
-// durableState is the part of a device's state that a crash must not lose.
-type durableState struct {
-	known, unheard, reported, gone bool
-	stated                         bool
-	stale                          int64
-	step                           uint8
-	told                           told
-	good, over                     bool // of an observation
-	replaced                       bool // the file has an earlier observation of the quantity
-}
-
-func (d *device) durableState() durableState {
-	s := durableState{known: true, unheard: d.Unheard, reported: d.Reported, gone: d.Gone, step: d.step, told: d.Told}
-	s.stated = d.Stated
-	s.stale = d.Stale
-	if d.Value != nil {
-		s.good = d.Value.GoodAt != 0
-		s.over = d.Value.Over
-	}
-	return s
-}
-
-// hasChanged reports whether the file lacks the device's durableState.
-func (d *device) hasChanged() bool {
-	now := d.durableState()
-	return d.stored != now && (d.stored.known || !now.over)
-}
-
-// DevicesChanged reports whether a device has appeared, failed, returned or been forgotten since the last write, or
-// whether its absence has grown by a step.
-func (p *Probe) DevicesChanged() bool {
-	t := &p.listener.table
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, d := range t.all {
-		if d.hasChanged() {
+// DevicesChanged implements Tracker.
+func (t *Table[E, P]) DevicesChanged() bool {
+	t.Lock()
+	defer t.Unlock()
+	for _, d := range t.All {
+		if d.HasChanged() {
 			return true
 		}
 	}
-	return t.emptyReported != t.emptyStored || t.rule.ruleFacts != t.rule.stored || t.endsStored < len(t.ended)
+	return t.EmptyReported != t.file.emptyReported || t.Facts != t.file.facts || t.file.ends < len(t.ended)
 }
 
-// WriteDevices writes the known devices for ReadDevices. The probe continues to receive messages meanwhile.
-func (p *Probe) WriteDevices(to io.Writer) error {
-	return p.writeSection(to, true)
-}
+// WriteDevices implements Tracker.
+func (t *Table[E, P]) WriteDevices(to io.Writer) error { return t.writeSection(to, true) }
 
-// AppendDevices writes only the devices that have changed since the last write. Its output must be appended to a file
-// written by WriteDevices.
-func (p *Probe) AppendDevices(to io.Writer) error {
-	return p.writeSection(to, false)
-}
+// AppendDevices implements Tracker.
+func (t *Table[E, P]) AppendDevices(to io.Writer) error { return t.writeSection(to, false) }
 
-func (p *Probe) writeSection(to io.Writer, whole bool) error {
-	t := &p.listener.table
-	w := bufio.NewWriter(to)
-	e := json.NewEncoder(w)
-	t.mu.Lock()
+func (t *Table[E, P]) writeSection(to io.Writer, whole bool) error {
+	t.Lock()
 	var names []string
-	for name, d := range t.all {
-		if whole || d.hasChanged() {
+	for name, d := range t.All {
+		if whole || d.HasChanged() {
 			names = append(names, name)
 		}
 	}
-	t.emptyStored = t.emptyReported
-	t.rule.stored = t.rule.ruleFacts
-	t.appended += len(names)
+	t.file.emptyReported = t.EmptyReported
+	t.file.facts = t.Facts
+	t.file.appended += len(names)
 	if whole {
-		t.appended = 0
-		t.endsStored = 0
+		t.file.appended = 0
+		t.file.ends = 0
 	}
-	head := deviceHead{deviceVersion, p.Name, p.tableKind(), t.filter, t.time(time.Now()), t.rule.ruleFacts, t.ended[t.endsStored:]}
-	t.endsStored = len(t.ended)
-	t.mu.Unlock()
-	if err := e.Encode(head); err != nil {
-		return err
-	}
-	var lines []deviceLine
-	for some := range slices.Chunk(names, 1000) {
-		lines = lines[:0]
-		t.mu.Lock()
-		for _, name := range some {
-			if d := t.all[name]; d != nil {
-				d.stored = d.durableState()
-				lines = append(lines, deviceLine{Name: name, device: d.clone(), Gaps: d.knownGaps(nil)})
+	head := sectionHead{fileVersion, t.probe.Name, t.kind(), t.Filter, t.ListeningTime(time.Now()), t.Facts, t.ended[t.file.ends:]}
+	t.file.ends = len(t.ended)
+	t.Unlock()
+	return statefile.Encode(to, func(yield func(any) bool) {
+		if !yield(head) {
+			return
+		}
+		for _, name := range names {
+			if line := t.lineOf(name); line != nil && !yield(line) {
+				return
 			}
 		}
-		t.mu.Unlock()
-		for i := range lines {
-			if err := e.Encode(&lines[i]); err != nil {
-				return err
-			}
-		}
-	}
-	if err := e.Encode(deviceLine{End: true}); err != nil {
-		return err
-	}
-	return w.Flush()
+		yield(deviceLine{End: true})
+	})
 }
 
-// ReadDevices loads the devices written by WriteDevices. Call it before the first run. After an error it keeps the
-// devices read so far.
-func (p *Probe) ReadDevices(from io.Reader) error {
-	t := &p.listener.table
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	d := json.NewDecoder(bufio.NewReader(from))
-	for first := true; first || d.More(); first = false {
-		var head deviceHead
-		if err := d.Decode(&head); err != nil {
+// lineOf returns the line of a device and marks it as stored. It returns nil if the device has been deleted.
+func (t *Table[E, P]) lineOf(name string) joinedObjects {
+	t.Lock()
+	defer t.Unlock()
+	d := t.All[name]
+	if d == nil {
+		return nil
+	}
+	d.MarkStored()
+	return joinedObjects{deviceLine{Name: name}, *d, deviceLine{Gaps: d.entry().knownGaps(nil)}}
+}
+
+// joinedObjects encodes structs as one JSON object with the fields of all. A struct cannot embed a type parameter.
+type joinedObjects []any
+
+func (all joinedObjects) MarshalJSON() ([]byte, error) {
+	var fields [][]byte
+	for _, x := range all {
+		object, err := json.Marshal(x)
+		if err != nil {
+			return nil, err
+		}
+		if inner := object[1 : len(object)-1]; len(inner) > 0 {
+			fields = append(fields, inner)
+		}
+	}
+	return fmt.Appendf(nil, "{%s}", bytes.Join(fields, []byte(","))), nil
+}
+
+// ReadDevices implements Tracker.
+func (t *Table[E, P]) ReadDevices(from io.Reader) error {
+	t.Lock()
+	defer t.Unlock()
+	lines := json.NewDecoder(bufio.NewReader(from))
+	for first := true; first || lines.More(); first = false {
+		var head sectionHead
+		if err := lines.Decode(&head); err != nil {
 			return fmt.Errorf("read the devices: %w", err)
 		}
-		if head.Version != deviceVersion {
+		if head.Version != fileVersion {
 			return fmt.Errorf("read the devices: unsupported version %d", head.Version)
 		}
-		if head.Probe != p.Name || head.Kind != p.tableKind() { // written by another probe
+		if head.Probe != t.probe.Name || head.Kind != t.kind() { // written by another probe
 			return nil
 		}
-		if err := t.readSection(d, head, p.IsRule()); err != nil {
-			return err
+		if err := t.readSection(lines, head); err != nil {
+			return fmt.Errorf("read the devices, after %d: %w", len(t.All), err)
 		}
 	}
 	return nil
 }
 
-// readSection loads the devices in one section of a device file. The time since the section was written does not count
-// as silence, because a device may have sent messages that the file does not record. mu is held.
-func (t *deviceTable) readSection(d *json.Decoder, head deviceHead, isRule bool) error {
+// readSection loads the devices in one section. The time since the section was written does not count as silence,
+// because a device may have sent messages that the file does not record. The table is locked.
+func (t *Table[E, P]) readSection(lines *json.Decoder, head sectionHead) error {
 	t.setFilter(head.Filter)
-	t.rule.ruleFacts = head.Rule
+	t.Facts = head.Rule
 	for _, m := range head.Ended {
-		t.noteEnd(m)
+		t.NoteEnd(m)
 	}
-	t.endsStored = len(t.ended)
-	if len(t.all) == 0 {
-		t.all = map[string]*device{}
+	t.file.ends = len(t.ended)
+	if len(t.All) == 0 {
 		t.listened = max(head.Listened, 0)
 	}
 	for {
+		var text json.RawMessage
 		var l deviceLine
-		err := d.Decode(&l)
-		if l.End {
-			return nil
-		}
+		d := P(new(E))
+		err := lines.Decode(&text)
 		if errors.Is(err, io.EOF) {
-			err = io.ErrUnexpectedEOF
+			return io.ErrUnexpectedEOF
 		}
-		if err != nil {
-			return fmt.Errorf("read the devices, after %d: %w", len(t.all), err)
+		if err = cmp.Or(err, json.Unmarshal(text, &l), json.Unmarshal(text, d)); err != nil || l.End {
+			return err
 		}
-		if l.Name == "" || isRule != (l.Value != nil) || (t.all[l.Name] == nil && !t.makeRoom()) {
+		if d.IsOver() {
+			delete(t.All, l.Name)
 			continue
 		}
-		if isRule && l.Value.Over {
-			delete(t.all, l.Name)
+		if l.Name == "" || (t.All[l.Name] == nil && !t.makeRoom()) {
 			continue
 		}
-		l.Heard = max(l.Heard, 0)
-		l.Away = max(l.Away, 0)
-		l.Listened = t.listened - max(head.Listened-l.Listened, 0)
-		l.stored = l.durableState()
+		e := d.entry()
+		e.Heard = max(e.Heard, 0)
+		e.Away = max(e.Away, 0)
+		e.Listened = t.listened - max(head.Listened-e.Listened, 0)
 		for _, gap := range l.Gaps {
-			l.addGap(gap)
+			e.addGap(gap)
 		}
-		t.all[l.Name] = new(l.device)
-		if l.Gone {
+		d.MarkStored()
+		t.All[l.Name] = d
+		if e.Gone {
 			t.gone = append(t.gone, l.Name)
 		}
 	}
-}
-
-// TakeDevices copies the known devices from the given probe, which p replaces. If the two probes are of different
-// kinds, it only ends what the old one has reported.
-func (p *Probe) TakeDevices(before *Probe) {
-	before.JudgeWaiting()
-	t := &p.listener.table
-	old := &before.listener.table
-	old.mu.Lock()
-	defer old.mu.Unlock()
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.ended = slices.Clone(old.ended)
-	if p.tableKind() != before.tableKind() {
-		for name, d := range old.all {
-			before.end(t, name, new(d.clone()), NotSelected, time.Now())
-		}
-		return
-	}
-	t.filter = old.filter
-	t.listened = old.time(time.Now())
-	t.all = make(map[string]*device, len(old.all))
-	t.gone = slices.Clone(old.gone)
-	for name, d := range old.all {
-		t.all[name] = new(d.clone())
-	}
-	t.rule.ruleFacts = old.rule.ruleFacts
-	t.joined = slices.Clone(old.joined)
-	t.returned = slices.Clone(old.returned)
-	t.removed = slices.Clone(old.removed)
 }

@@ -1,9 +1,11 @@
-package probe
+package track
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
@@ -17,18 +19,18 @@ func cutSuffix(filter string) (mqtt, suffix string) {
 	return filter, ""
 }
 
-// checkDeviceFilter validates a device filter. This is an MQTT topic filter, except that literal levels may follow "#".
-func checkDeviceFilter(filter string) error {
+// CheckFilter validates a device filter. This is an MQTT topic filter, except that literal levels may follow "#".
+func (*Table[E, P]) CheckFilter(filter string) error {
 	mqtt, suffix := cutSuffix(filter)
-	if err := checkFilter(mqtt); err != nil || suffix == "" {
+	if _, err := topic.ParseFilter(mqtt); err != nil || suffix == "" {
 		return err
 	}
 	return topic.CheckName(suffix)
 }
 
-// isDevice reports whether a received topic matches a device filter. Such a filter may have "#" in the middle, where it
+// IsDevice reports whether a received topic matches a device filter. Such a filter may have "#" in the middle, where it
 // matches one or more levels.
-func isDevice(filter, heard string) bool {
+func IsDevice(filter, heard string) bool {
 	mqtt, suffix := cutSuffix(filter)
 	f, err := topic.ParseFilter(mqtt)
 	heard, ok := strings.CutSuffix(heard, suffix)
@@ -38,9 +40,9 @@ func isDevice(filter, heard string) bool {
 	return suffix == "" || strings.Count(heard, "/") >= strings.Count(f.Filter, "/")
 }
 
-// deviceName returns the name of a device: the levels of its topic that match wildcards in the filter, or the whole
+// DeviceName returns the name of a device: the levels of its topic that match wildcards in the filter, or the whole
 // topic if there are none.
-func deviceName(filter, heard string) string {
+func DeviceName(filter, heard string) string {
 	filter, suffix := cutSuffix(filter)
 	if f, err := topic.ParseFilter(filter); err == nil {
 		filter = f.Filter
@@ -61,8 +63,8 @@ func deviceName(filter, heard string) string {
 	return cmp.Or(strings.Join(levels, "/"), whole)
 }
 
-// topicOf returns the topic for a device name; it is the inverse of deviceName.
-func topicOf(filter, name string) string {
+// TopicOf returns the topic for a device name; it is the inverse of DeviceName.
+func TopicOf(filter, name string) string {
 	filter, suffix := cutSuffix(filter)
 	if f, err := topic.ParseFilter(filter); err == nil {
 		filter = f.Filter
@@ -81,4 +83,13 @@ func topicOf(filter, name string) string {
 		levels = append(levels, level)
 	}
 	return strings.Join(levels, "/")
+}
+
+// MaxNamed is the maximum number of devices named in a message.
+const MaxNamed = 5
+
+// ListNames sorts names and formats the first MaxNamed of them for a message.
+func ListNames(names []string) string {
+	slices.Sort(names)
+	return probe.List(names, MaxNamed, func(name string) string { return name })
 }

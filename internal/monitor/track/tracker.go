@@ -1,15 +1,63 @@
-package probe
+package track
 
 import (
 	"errors"
-	"fmt"
+	"io"
 	"math"
-	"slices"
-	"strings"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/topic"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 )
+
+// Tracker is a kind of probe that remembers devices. Pass it to probe.Compile before you call its other methods. They
+// may be called at any time, also during a run.
+type Tracker interface {
+	probe.Stateful
+
+	// SetMaintenance tells the probe about maintenance windows, during which devices do not count as silent or absent.
+	// The callback returns how much of a given period is maintenance.
+	SetMaintenance(within func(from, to time.Time) time.Duration)
+	// Acknowledge tells the probe that the alerts have got a result, so that later results omit its ends. Results must
+	// be acknowledged in order, each before the next scheduled run.
+	Acknowledge(*probe.Result)
+
+	// ListDevices returns one page of the devices that pass the filter function wanted. The page has at most limit
+	// devices, sorted by name. The parameter behind is the last name of the previous page.
+	ListDevices(behind string, limit int, wanted func(*DeviceState) bool) []DeviceState
+	// Forget makes the probe ignore a device until the device sends a message again or reports that it is online. A
+	// rule ignores the device until its value is good.
+	Forget(name string) error
+	// RemoveDevice forgets a removed device, unless the configuration lists it. Unlike after Forget, a rule matches the
+	// next bad value, which may come from a new device.
+	RemoveDevice(Removal)
+
+	// TakeDevices copies the known devices from the probe that this one replaces. If the two are of different kinds, it
+	// only ends what the old one has reported.
+	TakeDevices(before Tracker)
+	endAll() []probe.Match
+
+	// ReadDevices loads a file. Call it before the first run. After an error it keeps the devices read so far.
+	ReadDevices(io.Reader) error
+	// WriteDevices writes a whole file, and AppendDevices adds the changes since the last write.
+	WriteDevices(io.Writer) error
+	AppendDevices(io.Writer) error
+	// JudgeWaiting judges the values that wait for the next run. Call it before the last write.
+	JudgeWaiting()
+	// KnowsDevices reports whether there are devices to store.
+	KnowsDevices() bool
+	// NeedsRewrite reports whether the regular save should write all devices.
+	NeedsRewrite() bool
+	// DevicesChanged reports whether a device has appeared, failed, returned or been forgotten since the last write, or
+	// whether its absence has grown by a step.
+	DevicesChanged() bool
+}
+
+// Removal names what a probe may know of a device that was removed.
+type Removal struct {
+	Names  map[string]bool // for probes of the kinds silence and online
+	Topics map[string]bool
+	Fields map[string]bool // of discovered values, which may share their topic with other devices
+}
 
 // DeviceState is the state of a device.
 type DeviceState struct {
@@ -66,96 +114,8 @@ func (d *DeviceState) Share(now time.Time) float64 {
 	return min(share, 1)
 }
 
-// ListDevices returns one page of the devices that pass the filter function wanted. The page has at most limit devices,
-// sorted by name. The parameter behind is the last name of the previous page.
-func (p *Probe) ListDevices(behind string, limit int, wanted func(*DeviceState) bool) []DeviceState {
-	if p.IsRule() {
-		return p.listMatches(behind, limit, wanted)
-	}
-	t := &p.listener.table
-	now := time.Now()
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	var first []DeviceState
-	var s DeviceState // outside of the loop to avoid an allocation for each device
-	last := ""        // names after this one are not needed
-	order := func(a, b DeviceState) int { return strings.Compare(a.Device, b.Device) }
-	for name, d := range t.all {
-		if name <= behind || (last != "" && name > last) {
-			continue
-		}
-		s = DeviceState{Device: name, State: p.stateOf(t, d, now), Limit: p.Silent}
-		if d.Heard != 0 {
-			s.Heard = time.UnixMilli(d.Heard).UTC()
-		}
-		if d.Away != 0 {
-			s.Since = time.UnixMilli(d.Away).UTC()
-			s.Longer = d.Longer
-		}
-		if !wanted(&s) {
-			continue
-		}
-		if first = append(first, s); len(first) == 2*limit { // rarely, so that sorting costs little
-			slices.SortFunc(first, order)
-			first = first[:limit]
-			last = first[limit-1].Device
-		}
-	}
-	slices.SortFunc(first, order)
-	first = first[:min(len(first), limit)]
-	// A watch receives no messages, so it knows neither intervals nor topics.
-	if p.sight != nil {
-		return first
-	}
-	for i := range first {
-		first[i].Usual = t.all[first[i].Device].usual()
-		first[i].Topic = topicOf(t.filter, first[i].Device)
-		if p.oneDevice != "" && !topic.HasWildcard(t.filter) { // its name is not its topic
-			first[i].Topic = t.filter
-		}
-	}
-	return first
-}
-
 // Errors of Forget.
 var (
 	ErrNoDevice     = errors.New("the probe does not know this device here")
 	ErrListedDevice = errors.New("the probe's configuration requires this device")
 )
-
-// Forget makes the probe ignore a device until the device sends a message again or reports that it is online. A rule
-// ignores the device until its value is good.
-func (p *Probe) Forget(name string) error {
-	t := &p.listener.table
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	switch d := t.all[name]; {
-	case p.IsRule():
-		return p.forgetValues(t, name)
-	case slices.Contains(p.Devices, name):
-		return fmt.Errorf("forget %.100q: %w", name, ErrListedDevice)
-	case d == nil:
-		return fmt.Errorf("forget %.100q: %w", name, ErrNoDevice)
-	case !d.Gone:
-		t.endAbsence(name, d, Forgotten, time.Now())
-		t.remove(name, d)
-	}
-	return nil
-}
-
-// stateOf returns the current state of a device. The table is locked.
-func (p *Probe) stateOf(t *deviceTable, d *device, now time.Time) string {
-	switch {
-	case p.sight != nil:
-		return p.watchState(d)
-	case d.Gone:
-		return DeviceLeft
-	case p.Kind == "online" && (d.Away != 0 || d.Unheard):
-		return DeviceOffline
-	case p.Kind == "online":
-		return DeviceOnline
-	case t.time(now)-d.Listened > p.Silent+d.grace(p.Silent):
-		return DeviceSilent
-	}
-	return DeviceHeard
-}

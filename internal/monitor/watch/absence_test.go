@@ -1,8 +1,10 @@
-package probe
+package watch
 
 import (
 	"testing"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 )
 
 func TestAbsenceOfOneDeviceIsASentence(t *testing.T) {
@@ -25,12 +27,12 @@ func TestAbsenceOfOneDeviceIsASentence(t *testing.T) {
 
 func TestEstimateAfterACrashEndsNoAbsence(t *testing.T) {
 	start := time.Now()
-	var table deviceTable
-	d := table.watched("plug", start)
+	p := compile(t, probe.Check{Kind: "online", Target: "mqtt://localhost", Subscribe: "+"})
+	d := p.watched("plug", start)
 	d.Away = start.Add(-time.Minute).UnixMilli()
 	d.Listened = -time.Minute
 	x := Sighting{Alive: true, Since: start.Truncate(time.Second).Add(time.Second), BrokerStart: start}
-	table.noteSighting("plug", d, &x, start.Add(5*time.Second))
+	p.noteSighting("plug", d, &x, start.Add(5*time.Second))
 	if d.Listened != -time.Minute {
 		t.Errorf("the absence counts from %v, want it to go on", d.Listened)
 	}

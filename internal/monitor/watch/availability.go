@@ -1,4 +1,4 @@
-package probe
+package watch
 
 import "slices"
 
@@ -22,9 +22,9 @@ type told struct {
 func (d *device) recallAvailability(x *Sighting) {
 	switch a := x.Availability; {
 	case a == nil:
-	case d.seen || !slices.Contains(a.Lacking, d.Told.Source) || (a.Source != "" && !d.Told.Offline):
+	case d.Seen || !slices.Contains(a.Lacking, d.Told.Source) || (a.Source != "" && !d.Told.Offline):
 		d.Told = told{a.Source, a.Source != "" && !x.Present}
-		d.seen = true
+		d.Seen = true
 	case d.Told.Offline:
 		x.Present = false
 		x.Alive = false

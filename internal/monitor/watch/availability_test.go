@@ -1,4 +1,4 @@
-package probe
+package watch
 
 import (
 	"bytes"
@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 )
 
 func TestAWatchOnANodeThatLacksAValue(t *testing.T) {
@@ -52,18 +54,17 @@ func watchOnNewNode(t *testing.T, file *bytes.Buffer, sightings []Sighting) (ale
 		}
 		return x, nil
 	}
-	c := Check{Name: "door", Kind: "online", Target: "tcp://localhost", Silent: time.Hour}
-	p, err := Compile(c, Options{OneDevice: "door", Sight: sight})
-	if err == nil && file.Len() > 0 {
-		err = p.ReadDevices(file)
-	}
-	if err != nil {
-		t.Fatal(err)
+	c := probe.Check{Name: "door", Kind: "online", Target: "tcp://localhost", Silent: time.Hour}
+	p := compileWith(t, c, probe.Options{}, Options{OneDevice: "door", Sight: sight})
+	if file.Len() > 0 {
+		if err := p.ReadDevices(file); err != nil {
+			t.Fatal(err)
+		}
 	}
 	for _, x = range sightings {
-		p.Run(t.Context(), Occasion{})
+		p.probe.Run(t.Context(), probe.Occasion{})
 		time.Sleep(2 * time.Hour)
-		alerts += map[bool]string{true: ".", false: "!"}[p.Run(t.Context(), Occasion{}).Class == OK]
+		alerts += map[bool]string{true: ".", false: "!"}[p.probe.Run(t.Context(), probe.Occasion{}).Class == probe.OK]
 	}
 	if err := p.AppendDevices(file); err != nil {
 		t.Fatal(err)

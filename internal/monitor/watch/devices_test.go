@@ -1,4 +1,4 @@
-package probe
+package watch
 
 import (
 	"bytes"
@@ -11,21 +11,24 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/track"
 )
 
 // heard records a message from each device at a given time.
-func heard(p *Probe, at time.Time, names ...string) {
-	p.listener.table.mu.Lock()
-	defer p.listener.table.mu.Unlock()
+func heard(p *Watcher, at time.Time, names ...string) {
+	p.Lock()
+	defer p.Unlock()
 	for _, name := range names {
-		p.listener.table.noteMessage(name, at, false)
+		p.noteMessage(name, at, false)
 	}
 }
 
-func known(p *Probe) []string { return slices.Sorted(maps.Keys(p.listener.table.all)) }
+func known(p *Watcher) []string { return slices.Sorted(maps.Keys(p.All)) }
 
 // restart returns a new probe that has loaded the state of the old one.
-func restart(t *testing.T, old *Probe, c Check) *Probe {
+func restart(t *testing.T, old *Watcher, c probe.Check) *Watcher {
 	t.Helper()
 	var b bytes.Buffer
 	if err := old.WriteDevices(&b); err != nil {
@@ -41,39 +44,39 @@ func restart(t *testing.T, old *Probe, c Check) *Probe {
 // TestDevicesSurviveARestart checks that the monitor's downtime does not count as silence, and that the return of a
 // reported device is noticed.
 func TestDevicesSurviveARestart(t *testing.T) {
-	c := Check{Name: "home", Kind: "silence", Target: "mqtt://localhost", Subscribe: "home/+/state", Silent: time.Minute}
+	c := probe.Check{Name: "home", Kind: "silence", Target: "mqtt://localhost", Subscribe: "home/+/state", Silent: time.Minute}
 	before := compile(t, c)
 	begin := time.Now().Add(-3 * time.Hour)
-	before.listener.table.begin(begin, c.Subscribe, nil)
+	before.Begin(begin, c.Subscribe, nil)
 	heard(before, begin, "heater", "lamp")
 	heard(before, begin.Add(50*time.Second), "lamp")
 	heard(before, begin.Add(90*time.Second), "lamp")
 	end := begin.Add(100 * time.Second)
-	if err := before.start(Occasion{}).checkSilence(&before.listener.table, end); err == nil {
+	if err := before.checkSilence(newResult(), before.Subscribe, end); err == nil {
 		t.Fatal("the heater is not reported")
 	}
-	before.listener.table.end(end)
+	before.End(end)
 
 	p := restart(t, before, c)
 	again := time.Now()
-	p.listener.table.begin(again, c.Subscribe, nil)
-	r := p.start(Occasion{})
-	err := r.checkSilence(&p.listener.table, again.Add(time.Second))
-	if err == nil || err.Error() != "1 of 2 devices silent for more than 1m0s: heater" || r.Result.Message != "" {
-		t.Errorf("after the restart: %v, %q", err, r.Result.Message)
+	p.Begin(again, c.Subscribe, nil)
+	r := newResult()
+	err := p.checkSilence(r, p.Subscribe, again.Add(time.Second))
+	if err == nil || err.Error() != "1 of 2 devices silent for more than 1m0s: heater" || r.Message != "" {
+		t.Errorf("after the restart: %v, %q", err, r.Message)
 	}
 	heard(p, again.Add(2*time.Second), "heater")
-	r = p.start(Occasion{})
-	if err := r.checkSilence(&p.listener.table, again.Add(3*time.Second)); err != nil ||
-		!strings.HasPrefix(r.Result.Message, "heard again: heater after 3h0m") {
-		t.Errorf("after the heater spoke: %v, %q", err, r.Result.Message)
+	r = newResult()
+	if err := p.checkSilence(r, p.Subscribe, again.Add(3*time.Second)); err != nil ||
+		!strings.HasPrefix(r.Message, "heard again: heater after 3h0m") {
+		t.Errorf("after the heater spoke: %v, %q", err, r.Message)
 	}
 	// The lamp published every 40 to 50 s. It was silent for 10 s before the restart, and gets that time again.
 	heard(p, again.Add(100*time.Second), "heater")
-	if err := p.start(Occasion{}).checkSilence(&p.listener.table, again.Add(90*time.Second)); err != nil {
+	if err := p.checkSilence(newResult(), p.Subscribe, again.Add(90*time.Second)); err != nil {
 		t.Errorf("after a minute and a half: %v", err)
 	}
-	if err := p.start(Occasion{}).checkSilence(&p.listener.table, again.Add(101*time.Second)); err == nil ||
+	if err := p.checkSilence(newResult(), p.Subscribe, again.Add(101*time.Second)); err == nil ||
 		!strings.Contains(err.Error(), ": lamp") {
 		t.Errorf("the lamp is dead, and the run says %v", err)
 	}
@@ -82,20 +85,20 @@ func TestDevicesSurviveARestart(t *testing.T) {
 // TestNamedDevice: one that was never heard stays reported after a restart, until the configuration does not name it
 // any more.
 func TestNamedDevice(t *testing.T) {
-	c := Check{
+	c := probe.Check{
 		Name: "home", Kind: "silence", Target: "mqtt://localhost", Subscribe: "home/+", Silent: time.Minute, Devices: []string{"boiler"},
 	}
 	old := compile(t, c)
 	now := time.Now()
-	old.listener.table.begin(now.Add(-2*time.Minute), c.Subscribe, c.Devices)
+	old.Begin(now.Add(-2*time.Minute), c.Subscribe, c.Devices)
 	p := restart(t, old, c)
-	p.listener.table.begin(now, c.Subscribe, c.Devices)
-	err := p.start(Occasion{}).checkSilence(&p.listener.table, now)
+	p.Begin(now, c.Subscribe, c.Devices)
+	err := p.checkSilence(newResult(), p.Subscribe, now)
 	if err == nil || !strings.Contains(err.Error(), "1 of 1 devices silent") {
 		t.Errorf("after the restart: %v", err)
 	}
 	p = restart(t, old, c)
-	p.listener.table.begin(now, c.Subscribe, nil)
+	p.Begin(now, c.Subscribe, nil)
 	if len(known(p)) > 0 {
 		t.Errorf("without the name it knows %v", known(p))
 	}
@@ -103,9 +106,9 @@ func TestNamedDevice(t *testing.T) {
 
 // TestOtherFilter: a probe keeps the devices that its new filter matches.
 func TestOtherFilter(t *testing.T) {
-	c := Check{Name: "home", Kind: "silence", Target: "mqtt://localhost", Subscribe: "home/+/+", Silent: time.Minute}
+	c := probe.Check{Name: "home", Kind: "silence", Target: "mqtt://localhost", Subscribe: "home/+/+", Silent: time.Minute}
 	old := compile(t, c)
-	old.listener.table.begin(time.Now(), c.Subscribe, nil)
+	old.Begin(time.Now(), c.Subscribe, nil)
 	heard(old, time.Now(), "heater/state", "lamp/state", "lamp/power")
 	for filter, want := range map[string]string{
 		"home/+/+": "heater/state lamp/power lamp/state", "home/+/state": "heater lamp",
@@ -115,8 +118,8 @@ func TestOtherFilter(t *testing.T) {
 		c.Subscribe = filter
 		taken := compile(t, c)
 		taken.TakeDevices(old)
-		for how, p := range map[string]*Probe{"restarted": restart(t, old, c), "reloaded": taken} {
-			p.listener.table.begin(time.Now(), filter, nil)
+		for how, p := range map[string]*Watcher{"restarted": restart(t, old, c), "reloaded": taken} {
+			p.Begin(time.Now(), filter, nil)
 			if got := strings.Join(known(p), " "); got != want {
 				t.Errorf("%s with %s: it knows %q, want %q", how, filter, got, want)
 			}
@@ -131,9 +134,9 @@ func TestOtherFilter(t *testing.T) {
 // TestDamagedDevices checks that the devices before the damage are loaded, and that a file in another format is an
 // error.
 func TestDamagedDevices(t *testing.T) {
-	c := Check{Name: "home", Kind: "silence", Target: "mqtt://localhost", Subscribe: "home/+", Silent: time.Minute}
+	c := probe.Check{Name: "home", Kind: "silence", Target: "mqtt://localhost", Subscribe: "home/+", Silent: time.Minute}
 	old := compile(t, c)
-	old.listener.table.begin(time.Now(), c.Subscribe, nil)
+	old.Begin(time.Now(), c.Subscribe, nil)
 	heard(old, time.Now(), "a", "b", "c")
 	var b bytes.Buffer
 	if err := old.WriteDevices(&b); err != nil {
@@ -155,14 +158,14 @@ func TestDamagedDevices(t *testing.T) {
 func sensorName(i int) string { return fmt.Sprintf("sensor-%012d", i) }
 
 // probeWithSensors returns a probe for silence that has heard n devices at one time.
-func probeWithSensors(t *testing.T, n int, at time.Time) *Probe {
+func probeWithSensors(t *testing.T, n int, at time.Time) *Watcher {
 	t.Helper()
-	p := compile(t, Check{Name: "home", Kind: "silence", Target: "mqtt://localhost", Subscribe: "home/+/state", Silent: time.Minute})
-	p.listener.table.begin(at, p.Subscribe, nil)
+	p := compile(t, probe.Check{Name: "home", Kind: "silence", Target: "mqtt://localhost", Subscribe: "home/+/state", Silent: time.Minute})
+	p.Begin(at, p.Subscribe, nil)
 	for i := range n {
-		heard(p, at, deviceName(p.Subscribe, "home/"+sensorName(i)+"/state"))
+		heard(p, at, track.DeviceName(p.Subscribe, "home/"+sensorName(i)+"/state"))
 	}
-	p.listener.table.joined = nil
+	p.Changes.Joined = nil
 	return p
 }
 
@@ -171,11 +174,11 @@ func TestMemoryOfADevice(t *testing.T) {
 	var before, after runtime.MemStats
 	runtime.GC()
 	runtime.ReadMemStats(&before)
-	p := probeWithSensors(t, maxDevices, time.Now())
+	p := probeWithSensors(t, track.MaxDevices, time.Now())
 	runtime.GC()
 	runtime.ReadMemStats(&after)
 	runtime.KeepAlive(p)
-	if each := (after.HeapAlloc - before.HeapAlloc) / maxDevices; each > mostBytes {
+	if each := (after.HeapAlloc - before.HeapAlloc) / track.MaxDevices; each > mostBytes {
 		t.Errorf("a device takes %d bytes, want at most %d", each, mostBytes)
 	}
 }
@@ -183,7 +186,7 @@ func TestMemoryOfADevice(t *testing.T) {
 func TestPagesOfDevices(t *testing.T) {
 	const devices, pageSize = 1000, 150
 	p := probeWithSensors(t, devices, time.Now())
-	all := func(*DeviceState) bool { return true }
+	all := func(*track.DeviceState) bool { return true }
 	last := ""
 	for want := range slices.Chunk(known(p), pageSize) {
 		var got []string
@@ -203,11 +206,10 @@ func TestPagesOfDevices(t *testing.T) {
 // TestTooManyDevices checks that a full table fails the probe, until devices that are gone make room.
 func TestTooManyDevices(t *testing.T) {
 	begin := time.Now()
-	p := probeWithSensors(t, maxDevices, begin)
-	table := &p.listener.table
+	p := probeWithSensors(t, track.MaxDevices, begin)
 	heard(p, begin, "one more")
 	for range 2 { // the failure stands, although the device has not tried again
-		err := p.start(Occasion{}).checkSilence(table, begin)
+		err := p.checkSilence(newResult(), p.Subscribe, begin)
 		if err == nil || !strings.HasPrefix(err.Error(), "more than 100000 devices") {
 			t.Errorf("got %v, want a failure for more than 100000 devices", err)
 		}
@@ -216,60 +218,39 @@ func TestTooManyDevices(t *testing.T) {
 	later := begin.Add(p.ForgetAfter + time.Minute)
 	for i, name := range []string{sensorName(0), "one more"} {
 		heard(p, later, name)
-		r := p.start(Occasion{})
-		if err := r.checkSilence(table, later); err != nil || int(r.Result.Values["devices"]) != i+1 {
-			t.Errorf("after %s: got %v and %+v, want no failure and %d devices", name, err, r.Result, i+1)
+		r := newResult()
+		if err := p.checkSilence(r, p.Subscribe, later); err != nil || int(r.Values["devices"]) != i+1 {
+			t.Errorf("after %s: got %v and %+v, want no failure and %d devices", name, err, r, i+1)
 		}
 	}
-	if len(table.all) != maxDevices {
-		t.Errorf("the table has %d devices, want %d", len(table.all), maxDevices)
+	if len(p.All) != track.MaxDevices {
+		t.Errorf("the table has %d devices, want %d", len(p.All), track.MaxDevices)
 	}
 }
 
 // TestRemovedDeviceIsNamed: a device that was silent for so long that it no longer counted is reported again when the
 // configuration lists it.
 func TestRemovedDeviceIsNamed(t *testing.T) {
-	c := Check{Name: "home", Kind: "silence", Target: "mqtt://localhost", Subscribe: "home/+/state", Silent: time.Minute}
+	c := probe.Check{Name: "home", Kind: "silence", Target: "mqtt://localhost", Subscribe: "home/+/state", Silent: time.Minute}
 	before := compile(t, c)
 	before.ForgetAfter = 10 * time.Minute
 	now := time.Now()
 	begin := now.Add(-20 * time.Minute)
-	before.listener.table.begin(begin, c.Subscribe, nil)
+	before.Begin(begin, c.Subscribe, nil)
 	heard(before, begin, "heater")
 	heard(before, now, "lamp")
-	r := before.start(Occasion{})
-	if err := r.checkSilence(&before.listener.table, now); err != nil || r.Result.Message != "new: heater, lamp; gone: heater" {
-		t.Fatalf("%v, %q", err, r.Result.Message)
+	r := newResult()
+	if err := before.checkSilence(r, before.Subscribe, now); err != nil || r.Message != "new: heater, lamp; gone: heater" {
+		t.Fatalf("%v, %q", err, r.Message)
 	}
 
 	c.Devices = []string{"heater"}
 	p := compile(t, c)
 	p.TakeDevices(before)
-	p.listener.table.begin(now, c.Subscribe, c.Devices)
-	if err := p.start(Occasion{}).checkSilence(&p.listener.table, now.Add(2*time.Minute)); err == nil ||
+	p.Begin(now, c.Subscribe, c.Devices)
+	if err := p.checkSilence(newResult(), p.Subscribe, now.Add(2*time.Minute)); err == nil ||
 		!strings.HasSuffix(err.Error(), ": heater, lamp") {
 		t.Errorf("the run says %v", err)
-	}
-}
-
-// TestDeviceComesAndGoes: a device that is removed and heard again for years takes no more memory.
-func TestDeviceComesAndGoes(t *testing.T) {
-	c := Check{Name: "home", Kind: "silence", Target: "mqtt://localhost", Subscribe: "home/+/state", Silent: time.Second}
-	c.ForgetAfter = 10 * time.Second
-	p := compile(t, c)
-	now := time.Now()
-	p.listener.table.begin(now, c.Subscribe, nil)
-	for range 10_000 {
-		heard(p, now, "lamp")
-		now = now.Add(time.Minute)
-		r := p.start(Occasion{})
-		_ = r.checkSilence(&p.listener.table, now) // it says that no device is there
-		if !strings.HasSuffix(r.Result.Message, "gone: lamp") {
-			t.Fatalf("the run says %q", r.Result.Message)
-		}
-	}
-	if n := len(p.listener.table.gone); n > 1000 {
-		t.Errorf("%d names are kept for one device", n)
 	}
 }
 
@@ -279,7 +260,7 @@ func TestDeadDevice(t *testing.T) {
 	const year = 365 * 24 * time.Hour
 	for _, kind := range []string{"silence", "online"} {
 		for _, forgetAfter := range []time.Duration{0, 2 * year} {
-			c := Check{
+			c := probe.Check{
 				Kind: kind, Target: "mqtt://localhost", Subscribe: "home/+", Silent: time.Minute, Devices: []string{"lamp"},
 				ForgetAfter: forgetAfter,
 			}
@@ -287,29 +268,29 @@ func TestDeadDevice(t *testing.T) {
 			now := time.Now()
 			say := func(name, state string, retained bool) {
 				if kind == "online" {
-					p.hearState(&p.listener.table, name, state, now, retained)
+					p.hearState(name, state, now, retained)
 				} else {
-					p.listener.table.noteMessage(name, now, retained)
+					p.noteMessage(name, now, retained)
 				}
 			}
 			expect := func(when string, later time.Duration, devices int, missing ...string) {
 				t.Helper()
 				now = now.Add(later)
 				say("lamp", "online", false)
-				r := p.start(Occasion{})
-				roll := map[string]func(*deviceTable, time.Time) error{"silence": r.checkSilence, "online": r.checkStates}[kind]
-				err := roll(&p.listener.table, now)
-				if (err != nil) != (missing != nil) || !slices.Equal(r.Result.Silent, missing) || r.facts.Devices != devices {
+				r := newResult()
+				roll := map[string]func(*probe.Result, string, time.Time) error{"silence": p.checkSilence, "online": p.checkStates}[kind]
+				err := roll(r, p.Subscribe, now)
+				if (err != nil) != (missing != nil) || !slices.Equal(r.Silent, missing) || int(r.Values["devices"]) != devices {
 					t.Errorf("%s, forget_after %v, %s: %v of %d devices, want %v of %d",
-						kind, forgetAfter, when, err, r.facts.Devices, missing, devices)
+						kind, forgetAfter, when, err, int(r.Values["devices"]), missing, devices)
 				}
 			}
 			reconnect := func() {
-				p.listener.table.end(now)
+				p.End(now)
 				p = restart(t, p, c)
-				p.listener.table.begin(now, c.Subscribe, c.Devices)
+				p.Begin(now, c.Subscribe, c.Devices)
 			}
-			p.listener.table.begin(now, c.Subscribe, c.Devices)
+			p.Begin(now, c.Subscribe, c.Devices)
 			say("freezer", "offline", false)
 			reconnect()
 			expect("after a year", year, 2, "freezer")
@@ -326,7 +307,7 @@ func TestDeadDevice(t *testing.T) {
 			expect("after a restart", time.Hour, 1)
 			say("freezer", "online", false)
 			expect("returned", 0, 2)
-			for name, want := range map[string]error{"lamp": ErrListedDevice, "toaster": ErrNoDevice} {
+			for name, want := range map[string]error{"lamp": track.ErrListedDevice, "toaster": track.ErrNoDevice} {
 				if err := p.Forget(name); !errors.Is(err, want) {
 					t.Errorf("forget %s: %v, want %v", name, err, want)
 				}
@@ -336,20 +317,20 @@ func TestDeadDevice(t *testing.T) {
 }
 
 // listening returns a probe with a limit of a minute, and a function that returns the error of a run as text.
-func listening(t *testing.T, kind, file string) (p *Probe, run func() string) {
+func listening(t *testing.T, kind, file string) (p *Watcher, run func() string) {
 	t.Helper()
-	p = compile(t, Check{Name: "home", Kind: kind, Target: "mqtt://localhost", Subscribe: "home/+", Silent: time.Minute})
+	p = compile(t, probe.Check{Name: "home", Kind: kind, Target: "mqtt://localhost", Subscribe: "home/+", Silent: time.Minute})
 	if file != "" {
 		if err := p.ReadDevices(strings.NewReader(file)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	p.listener.table.begin(time.Now(), p.Subscribe, nil)
+	p.Begin(time.Now(), p.Subscribe, nil)
 	return p, func() string {
 		if kind == "online" {
-			return fmt.Sprint(p.start(Occasion{}).checkStates(&p.listener.table, time.Now()))
+			return fmt.Sprint(p.checkStates(newResult(), p.Subscribe, time.Now()))
 		}
-		return fmt.Sprint(p.start(Occasion{}).checkSilence(&p.listener.table, time.Now()))
+		return fmt.Sprint(p.checkSilence(newResult(), p.Subscribe, time.Now()))
 	}
 }
 
@@ -389,7 +370,7 @@ func TestMaintenanceIsNoSilence(t *testing.T) {
 			p, run := listening(t, kind, "")
 			morning := time.Now().Add(8 * time.Hour)
 			p.SetMaintenance(func(from, to time.Time) time.Duration { return max(0, min(to.Sub(from), morning.Sub(from))) })
-			p.hearState(&p.listener.table, "inverter", "offline", time.Now(), false)
+			p.hearState("inverter", "offline", time.Now(), false)
 			time.Sleep(8*time.Hour + 59*time.Second)
 			if got := run(); got != "<nil>" {
 				t.Errorf("%s: got %q within the limit, want no failure", kind, got)

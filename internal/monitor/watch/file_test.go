@@ -1,9 +1,11 @@
-package probe
+package watch
 
 import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 )
 
 // The file has every field that silence probes, online probes and watches store.
@@ -17,7 +19,7 @@ func TestBytesOfTheFileOfDevices(t *testing.T) {
 	)
 	for _, line := range []string{device, `{"name":"bare"}` + "\n"} {
 		file := head + ended + "}\n" + line + end
-		p := compile(t, Check{Name: "home", Kind: "online", Target: "mqtt://localhost", Subscribe: "home/+", Silent: time.Minute})
+		p := compile(t, probe.Check{Name: "home", Kind: "online", Target: "mqtt://localhost", Subscribe: "home/+", Silent: time.Minute})
 		if err := p.ReadDevices(strings.NewReader(file)); err != nil {
 			t.Fatal(err)
 		}

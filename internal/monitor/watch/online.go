@@ -1,4 +1,4 @@
-package probe
+package watch
 
 import (
 	"context"
@@ -6,59 +6,37 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
-	"github.com/myelin-mqtt/myelin/internal/dial/raw"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/track"
 	"github.com/myelin-mqtt/myelin/internal/payload/reading"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-const (
-	// retainedQuiet is how long no message must arrive before the probe assumes that it has all retained messages.
-	retainedQuiet = 500 * time.Millisecond
-	// backWithin is how long devices may take to reconnect after the monitor has connected, because a restarted
-	// broker may have lost retained messages.
-	backWithin = 5 * time.Minute
-)
-
-// online runs a probe of the kind "online". It checks that each device's retained state message says that the device is
-// online. A device usually has a will that replaces this message when its connection is lost. The probe's connection
-// stays open between runs.
-func online(ctx context.Context, r *Run) error {
-	p := r.Probe // kept beyond the run
-	fresh, err := r.keepListening(ctx, func(t *deviceTable, name string, at time.Time, m *packet.Publish) {
-		p.hearState(t, name, string(m.Payload()), at, m.Retain())
+// runOnline checks that each device's retained state message says that the device is online. A device usually has a
+// will that replaces this message when its connection is lost.
+func (w *Watcher) runOnline(ctx context.Context, r *probe.Run) error {
+	fresh, err := w.listen(ctx, r, func(name string, at time.Time, m *packet.Publish) {
+		w.hearState(name, string(m.Payload()), at, m.Retain())
 	})
 	if err != nil {
 		return err
 	}
 	if fresh {
-		if err := r.retainedStates(ctx); err != nil {
+		if err := w.retainedStates(ctx, r.Limit(probe.Response)); err != nil {
 			return err
 		}
 	}
-	if err := r.takeDecryptError(); err != nil {
+	if err := w.TakeDecryptError(); err != nil {
 		return err
 	}
-	return r.checkStates(&p.listener.table, time.Now())
+	return w.checkStates(r.Result, r.Filter(), time.Now())
 }
 
-// askForStates publishes the probe's message, which asks the devices to report their state. It uses QoS 0 to avoid
-// reading an acknowledgement, because the connection is already being read for state messages.
-func (r *Run) askForStates(ctx context.Context, c *raw.Conn) error {
-	m := r.message()
-	m.QoS = packet.AtMostOnce
-	ms, err := r.beginPublish(c, []*packet.Message{m})
-	if err == nil {
-		_, err = c.SendPublish(ctx, ms[0])
+// retainedStates waits for the retained messages of a new subscription, for at most bound unless Listen is set.
+func (w *Watcher) retainedStates(ctx context.Context, bound time.Duration) error {
+	if w.Listen > 0 {
+		return clock.Sleep(ctx, w.Listen)
 	}
-	return err
-}
-
-// retainedStates waits for the retained messages of a new subscription.
-func (r *Run) retainedStates(ctx context.Context) error {
-	if r.Listen > 0 {
-		return clock.Sleep(ctx, r.Listen)
-	}
-	bound := r.limit(Response)
 	if end, ok := ctx.Deadline(); ok { // leave time for the evaluation
 		bound = min(bound, time.Until(end)/2)
 	}
@@ -66,8 +44,8 @@ func (r *Run) retainedStates(ctx context.Context) error {
 	var quiet <-chan time.Time
 	for {
 		select {
-		case <-r.Probe.listener.came:
-			quiet = time.After(retainedQuiet)
+		case <-w.Arrivals():
+			quiet = time.After(track.RetainedQuiet)
 		case <-quiet:
 			return nil
 		case <-end:
@@ -79,39 +57,39 @@ func (r *Run) retainedStates(ctx context.Context) error {
 }
 
 // hearState processes a state message. The table is locked.
-func (p *Probe) hearState(t *deviceTable, name, says string, at time.Time, retained bool) {
-	offline, err := p.saysOffline(says)
+func (w *Watcher) hearState(name, says string, at time.Time, retained bool) {
+	offline, err := w.saysOffline(says)
 	if err == nil && !offline && says == "" { // the retained message was removed
-		if d := t.all[name]; d != nil && d.named { // it must be there
+		if d := w.All[name]; d != nil && d.Named { // it must be there
 			d.unclear = false
 			if d.Away == 0 {
 				d.Away = at.UnixMilli()
 				d.Longer = false
 			}
 		} else if d != nil {
-			t.endAbsence(name, d, TopicCleared, at)
-			delete(t.all, name)
-			t.removed = append(t.removed, name)
+			w.EndReport(name, d, probe.TopicCleared, "", at)
+			delete(w.All, name)
+			w.Changes.Removed = append(w.Changes.Removed, name)
 		}
 		return
 	}
-	d, _ := t.hear(name, at, retained)
+	d, _ := w.Hear(name, at, retained)
 	if d == nil {
 		return
 	}
 	if !offline {
-		t.revive(name, d)
+		w.revive(name, d)
 	}
 	d.unclear = err != nil
 	switch {
 	case err != nil:
-		t.unclear = err.Error()
-		if p.device != nil {
-			t.unclear = "that of an encrypted message"
+		w.unclear = err.Error()
+		if w.probe.Encrypts() {
+			w.unclear = "that of an encrypted message"
 		}
 	case !offline:
 		if d.Away != 0 {
-			t.noteReturn(name, d, time.Duration(at.UnixMilli()-d.Away)*time.Millisecond, at)
+			w.noteReturn(name, d, time.Duration(at.UnixMilli()-d.Away)*time.Millisecond, at)
 		}
 		d.Away = 0
 	case d.Away == 0:
@@ -127,12 +105,12 @@ type state struct {
 }
 
 // saysOffline interprets a state message.
-func (p *Probe) saysOffline(text string) (bool, error) {
-	if p.offline != nil {
-		v := decodePayload(text)
-		offline, err := p.offline.Holds(state{v, text})
+func (w *Watcher) saysOffline(text string) (bool, error) {
+	if w.offline != nil {
+		v := probe.DecodePayload(text)
+		offline, err := w.offline.Holds(state{v, text})
 		if err != nil {
-			err = fmt.Errorf("%.40q (%s)", text, p.offline.Explain(err, state{v, text}))
+			err = fmt.Errorf("%.40q (%s)", text, w.offline.Explain(err, state{v, text}))
 		}
 		return offline, err
 	}
@@ -146,59 +124,59 @@ func (p *Probe) saysOffline(text string) (bool, error) {
 }
 
 // checkStates evaluates the state of all devices.
-func (r *Run) checkStates(t *deviceTable, now time.Time) error {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	connected := t.connected(now)
+func (w *Watcher) checkStates(result *probe.Result, filter string, now time.Time) error {
+	w.Lock()
+	defer w.Unlock()
+	connected := w.ConnectedFor(now)
 	there := 0
 	var offline, unclear []string
-	for name, d := range t.all {
-		stateExpected := d.Retained || r.asks
-		stateOverdue := stateExpected && connected > max(backWithin, r.Silent)
-		if !d.seen && d.Away == 0 && (d.Unheard || stateOverdue) {
+	for name, d := range w.All {
+		stateExpected := d.Retained || w.asks
+		stateOverdue := stateExpected && connected > max(track.BackWithin, w.Silent)
+		if !d.Seen && d.Away == 0 && (d.Unheard || stateOverdue) {
 			d.Away = now.Add(-connected).UnixMilli()
 			d.Longer = true
 		}
-		away := r.timeAway(t, d, now)
-		if !r.stillMonitored(t, name, d, now, away) {
+		away := w.timeAway(d, now)
+		if !w.StillMonitored(name, d, now, away) {
 			continue
 		}
 		there++
 		switch {
 		case d.unclear:
 			unclear = append(unclear, name)
-			t.endAbsence(name, d, Unknown, now)
-		case d.Away != 0 && away >= r.Silent:
+			w.EndReport(name, d, probe.Unknown, "", now)
+		case d.Away != 0 && away >= w.Silent:
 			offline = append(offline, name)
 			d.Reported = true
 		default: // a message would have ended the report already
-			t.endAbsence(name, d, WithinNewLimit, now)
+			w.EndReport(name, d, probe.WithinNewLimit, "", now)
 		}
-		t.noteAbsence(d, away, r.Silent, now)
+		w.NoteAbsence(&d.Entry, away, w.Silent, now)
 	}
-	r.Result.Values["devices_offline"] = float64(len(offline))
-	back, err := t.reportChanges(r, there, "online again")
-	r.reportMissing(t, offline, func(d *device) int64 { return d.Away })
+	result.Values["devices_offline"] = float64(len(offline))
+	back, err := w.reportChanges(result, there, "online again")
+	w.reportMissing(result, offline, func(d *device) int64 { return d.Away })
 	switch {
 	case err != nil:
 		return err
 	case there == 0:
-		return &failure{
-			FailTimeout,
-			"no device publishes its state under " + r.filter(),
+		return probe.Fail(
+			probe.FailTimeout,
+			"no device publishes its state under "+filter,
 			"is the topic correct, and are the messages retained? `myelin sub --retained-only` lists retained messages",
-		}
+		)
 	case len(offline) == 1 && there == 1:
-		return r.fail(FailAssertion, "%s%s", t.all[offline[0]].absenceSentence(offline[0], "offline", now), back)
+		return probe.Fail(probe.FailAssertion, w.All[offline[0]].absenceSentence(offline[0], "offline", now)+back, "")
 	case len(offline) > 0:
-		names := List(offline, maxNamed, func(name string) string { return t.all[name].absence(name, now) })
-		return r.fail(FailAssertion, "%d of %d devices offline: %s%s", len(offline), there, names, back)
+		names := probe.List(offline, track.MaxNamed, func(name string) string { return w.All[name].absence(name, now) })
+		return probe.Fail(probe.FailAssertion, fmt.Sprintf("%d of %d devices offline: %s%s", len(offline), there, names, back), "")
 	case len(unclear) > 0:
-		return &failure{
-			FailResponse,
-			fmt.Sprintf("unknown device state, such as %s: %s", t.unclear, listNames(unclear)),
+		return probe.Fail(
+			probe.FailResponse,
+			fmt.Sprintf("unknown device state, such as %s: %s", w.unclear, track.ListNames(unclear)),
 			"define what means offline, for example `offline: text == \"away\"`",
-		}
+		)
 	}
 	return nil
 }
@@ -206,15 +184,15 @@ func (r *Run) checkStates(t *deviceTable, now time.Time) error {
 // timeAway returns how long a device has been offline, not counting maintenance. As a shortcut, maintenance is not
 // deducted if the device is already reported and is not yet due to be forgotten. The deduction would change nothing
 // then, and adding up months of maintenance windows is slow. The table is locked.
-func (p *Probe) timeAway(t *deviceTable, d *device, now time.Time) time.Duration {
+func (w *Watcher) timeAway(d *device, now time.Time) time.Duration {
 	if d.Away == 0 || d.Gone {
 		return 0
 	}
 	since := time.UnixMilli(d.Away)
 	away := now.Sub(since)
-	mayBeForgotten := p.ForgetAfter > 0 && away > p.ForgetAfter
+	mayBeForgotten := w.ForgetAfter > 0 && away > w.ForgetAfter
 	if d.Reported && !mayBeForgotten {
 		return away
 	}
-	return away - t.maintained(since, now)
+	return away - w.Maintained(since, now)
 }

@@ -1,4 +1,4 @@
-package probe
+package watch
 
 import (
 	"slices"
@@ -8,16 +8,18 @@ import (
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/track"
 )
 
 // TestStateWords checks that the payloads of common devices are understood by default.
 func TestStateWords(t *testing.T) {
-	usual := compile(t, Check{Kind: "online", Target: "mqtt://localhost", Subscribe: "+/status"})
-	own := compile(t, Check{
+	usual := compile(t, probe.Check{Kind: "online", Target: "mqtt://localhost", Subscribe: "+/status"})
+	own := compile(t, probe.Check{
 		Kind: "online", Target: "mqtt://localhost", Subscribe: "+/status", Offline: `text == "away" || payload.link == "none"`,
 	})
 	for _, x := range []struct {
-		p    *Probe
+		p    *Watcher
 		says string
 		want string
 	}{
@@ -47,10 +49,9 @@ func TestStateWords(t *testing.T) {
 // TestRollStates checks that each device is reported with its time offline, including one that does not return with the
 // broker.
 func TestRollStates(t *testing.T) {
-	p := compile(t, Check{Kind: "online", Target: "mqtt://localhost", Subscribe: "tele/+/LWT", Devices: []string{"boiler"}})
+	p := compile(t, probe.Check{Kind: "online", Target: "mqtt://localhost", Subscribe: "tele/+/LWT", Devices: []string{"boiler"}})
 	begin := time.Now()
-	table := &p.listener.table
-	table.begin(begin, p.Subscribe, p.Devices)
+	p.Begin(begin, p.Subscribe, p.Devices)
 	const back = "online again: heater after 41h35m0s, pump after 41h35m0s"
 	for _, s := range []struct {
 		after   time.Duration
@@ -88,20 +89,20 @@ func TestRollStates(t *testing.T) {
 	} {
 		now := begin.Add(s.after)
 		if s.say == "reconnect" {
-			table.end(now)
-			table.begin(now, p.Subscribe, p.Devices)
+			p.End(now)
+			p.Begin(now, p.Subscribe, p.Devices)
 			continue
 		}
-		table.mu.Lock()
+		p.Lock()
 		for _, m := range strings.Split(s.say, ", ") {
 			if x := strings.Split(m, " "); len(x) > 1 {
-				p.hearState(table, x[0], x[1], now, len(x) > 2)
+				p.hearState(x[0], x[1], now, len(x) > 2)
 			}
 		}
-		table.mu.Unlock()
-		r := p.start(Occasion{})
-		err := r.checkStates(table, now)
-		if got := r.Result; (err == nil) != (s.failure == "") || (err != nil && err.Error() != s.failure) || got.Message != s.message {
+		p.Unlock()
+		r := newResult()
+		err := p.checkStates(r, p.Subscribe, now)
+		if got := r; (err == nil) != (s.failure == "") || (err != nil && err.Error() != s.failure) || got.Message != s.message {
 			t.Errorf("after %v: %v, %q; want %q, %q", s.after, err, got.Message, s.failure, s.message)
 		}
 	}
@@ -110,10 +111,11 @@ func TestRollStates(t *testing.T) {
 // TestOnline checks that the next run sees the state that a device has published.
 func TestOnline(t *testing.T) {
 	address := startBroker(t, broker.Options{})
-	c := Check{
-		Kind: "online", Target: address, Subscribe: "tele/+/LWT", Timeouts: map[Phase]time.Duration{Response: 100 * time.Millisecond},
+	c := probe.Check{
+		Kind: "online", Target: address, Subscribe: "tele/+/LWT",
+		Timeouts: map[probe.Phase]time.Duration{probe.Response: 100 * time.Millisecond},
 	}
-	if r := once(t, c); r.Class != FailTimeout || !strings.Contains(r.Hint, "retained") {
+	if r := once(t, c); r.Class != probe.FailTimeout || !strings.Contains(r.Hint, "retained") {
 		t.Errorf("without devices: %+v", r)
 	}
 	heater := startHeater(t, address)
@@ -125,53 +127,30 @@ func TestOnline(t *testing.T) {
 		}
 	}
 	say("Online")
-	c.Timeouts = map[Phase]time.Duration{Response: 30 * time.Second}
+	c.Timeouts = map[probe.Phase]time.Duration{probe.Response: 30 * time.Second}
+	c.Assert = []string{"devices == 1"}
 	p := compile(t, c)
-	r := p.Run(t.Context(), Occasion{})
-	if r.Class != OK || r.Message != "new: heater" {
+	r := p.probe.Run(t.Context(), probe.Occasion{})
+	if r.Class != probe.OK || r.Message != "new: heater" {
 		t.Errorf("with the heater: %+v", r)
 	}
 	say("Offline")
-	for r.Class == OK && t.Context().Err() == nil {
-		r = p.Run(t.Context(), Occasion{})
+	for r.Class == probe.OK && t.Context().Err() == nil {
+		r = p.probe.Run(t.Context(), probe.Occasion{})
 	}
-	if r.Class != FailAssertion || !strings.HasPrefix(r.Message, "heater has been offline for ") ||
+	if r.Class != probe.FailAssertion || !strings.HasPrefix(r.Message, "heater has been offline for ") ||
 		!slices.Equal(r.Silent, []string{"heater"}) {
 		t.Errorf("got %+v, want an assertion failure that reports heater as offline", r)
 	}
-	if r := once(t, c); r.Class != FailAssertion || !strings.HasPrefix(r.Message, "heater has been offline") {
+	if r := once(t, c); r.Class != probe.FailAssertion || !strings.HasPrefix(r.Message, "heater has been offline") {
 		t.Errorf("offline, for a probe that begins now: %+v", r)
 	}
 	say("Online")
-	for r.Class != OK {
-		r = p.Run(t.Context(), Occasion{})
+	for r.Class != probe.OK {
+		r = p.probe.Run(t.Context(), probe.Occasion{})
 	}
 	if !strings.HasPrefix(r.Message, "online again: heater after ") || len(r.Returned) != 1 {
 		t.Errorf("online again: %+v", r)
-	}
-}
-
-// TestRetainedMessage: a probe judges the message that is retained, whatever else comes.
-func TestRetainedMessage(t *testing.T) {
-	address := startBroker(t, broker.Options{})
-	c := Check{
-		Kind: "subscribe", Retained: true, Target: address, Subscribe: "boiler/config",
-		Assert: []string{"payload.max < 70"}, Timeouts: map[Phase]time.Duration{Response: 100 * time.Millisecond},
-	}
-	if r := once(t, c); r.Class != FailTimeout || !strings.Contains(r.Hint, "retained") {
-		t.Errorf("without a message: %+v", r)
-	}
-	c.Timeouts = map[Phase]time.Duration{Response: 30 * time.Second}
-	boiler := startHeater(t, address)
-	for payload, want := range map[string]Class{`{"max": 60}`: OK, `{"max": 90}`: FailAssertion} {
-		if _, err := boiler.Publish(t.Context(), &client.Message{
-			Topic: "boiler/config", Payload: []byte(payload), QoS: 1, Retain: true,
-		}); err != nil {
-			t.Fatal(err)
-		}
-		if r := once(t, c); r.Class != want {
-			t.Errorf("%s: got %+v, want the class %v", payload, r, want)
-		}
 	}
 }
 
@@ -185,21 +164,13 @@ func TestNamesWithSlashes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	p := compile(t, Check{Kind: "online", Target: address, Subscribe: "zigbee2mqtt/#/availability", Listen: time.Millisecond})
-	var r Result
+	p := compile(t, probe.Check{Kind: "online", Target: address, Subscribe: "zigbee2mqtt/#/availability", Listen: time.Millisecond})
+	var r probe.Result
 	for deadline := time.Now().Add(time.Minute); len(r.Silent) < 2 && time.Now().Before(deadline); {
-		r = p.Run(t.Context(), Occasion{})
+		r = p.probe.Run(t.Context(), probe.Occasion{})
 	}
 	if want := []string{"hall/lamp", "plug"}; !slices.Equal(r.Silent, want) {
 		t.Errorf("got %+v, want %v offline", r, want)
-	}
-	for _, c := range []Check{
-		{Kind: "subscribe", Subscribe: "a/#/b"}, {Kind: "online", Subscribe: "a/#/+"}, {Kind: "online", Subscribe: "a#/b"},
-	} {
-		c.Target = address
-		if _, err := Compile(c, Options{}); err == nil {
-			t.Errorf("the kind %s accepts %s", c.Kind, c.Subscribe)
-		}
 	}
 }
 
@@ -213,23 +184,42 @@ func TestAskedDevices(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := Check{
+	c := probe.Check{
 		Kind: "online", Target: address, Subscribe: "shellies/+/online", Publish: "shellies/command", Message: "announce",
 		Listen: time.Millisecond,
 	}
 	p := compile(t, c)
-	var r Result
+	var r probe.Result
 	for deadline := time.Now().Add(time.Minute); r.Values["devices"] == 0 && time.Now().Before(deadline); {
-		r = p.Run(t.Context(), Occasion{})
+		r = p.probe.Run(t.Context(), probe.Occasion{})
 	}
-	if r.Class != OK {
+	if r.Class != probe.OK {
 		t.Fatalf("got %+v, want a successful run", r)
 	}
 	p = restart(t, p, c)
 	now := time.Now()
-	p.listener.table.begin(now, c.Subscribe, nil)
-	if err := p.start(Occasion{}).checkStates(&p.listener.table, now.Add(2*backWithin)); err == nil ||
+	p.Begin(now, c.Subscribe, nil)
+	if err := p.checkStates(newResult(), p.Subscribe, now.Add(2*track.BackWithin)); err == nil ||
 		!strings.HasPrefix(err.Error(), "plug has been offline") {
 		t.Errorf("without an answer: %v", err)
+	}
+}
+
+func TestStatesOfFrigateAndZWave(t *testing.T) {
+	for text, want := range map[string]bool{
+		"stopped": true, `{"value":false,"status":"Dead"}`: true, `{"time":1,"value":false}`: true,
+		`{"value":true,"status":"Asleep"}`: false, `{"value":true,"status":"Awake"}`: false,
+	} {
+		if got, err := new(Watcher).saysOffline(text); got != want || err != nil {
+			t.Errorf("%s: got offline %v, %v; want %v", text, got, err, want)
+		}
+	}
+}
+
+func TestFieldOfPlainText(t *testing.T) {
+	const source, want = `payload.state == "offline"`, `expected a JSON object for payload.state, but payload is the text "offline"`
+	p := compile(t, probe.Check{Kind: "online", Target: "mqtt://localhost", Subscribe: "+", Offline: source})
+	if _, err := p.saysOffline("offline"); err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("got %v", err)
 	}
 }

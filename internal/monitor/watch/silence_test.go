@@ -1,18 +1,20 @@
-package probe
+package watch
 
 import (
+	"bytes"
 	"context"
 	"net"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/client"
-	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/internal/dial"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/track"
 	"github.com/myelin-mqtt/myelin/test/faulty"
 	"github.com/myelin-mqtt/myelin/test/inprocess"
 )
@@ -20,13 +22,12 @@ import (
 // TestRoll checks that a device that stops publishing becomes silent and, with forget_after, gone,
 // and that its return is reported. A listed device is expected even if it was never seen.
 func TestRoll(t *testing.T) {
-	p := compile(t, Check{
+	p := compile(t, probe.Check{
 		Kind: "silence", Target: "mqtt://localhost", Subscribe: "home/+/state", Silent: time.Minute, Devices: []string{"boiler"},
 		ForgetAfter: 10 * time.Minute,
 	})
 	begin := time.Now()
-	table := &p.listener.table
-	table.begin(begin, p.Subscribe, p.Devices)
+	p.Begin(begin, p.Subscribe, p.Devices)
 	for _, s := range []struct {
 		after   time.Duration
 		speak   []string
@@ -47,50 +48,35 @@ func TestRoll(t *testing.T) {
 		{14 * time.Minute, []string{"heater", "boiler", "lamp"}, "", "", "new: lamp; heard again: boiler after 11m0s", 3},
 	} {
 		now := begin.Add(s.after)
-		table.mu.Lock()
+		p.Lock()
 		for _, d := range s.speak {
-			table.noteMessage(d, now, false)
+			p.noteMessage(d, now, false)
 		}
 		if s.retain != "" {
-			table.noteMessage(s.retain, now, true)
+			p.noteMessage(s.retain, now, true)
 		}
-		table.mu.Unlock()
-		r := p.start(Occasion{})
-		err := r.checkSilence(table, now)
-		if got := r.Result; (err == nil) != (s.failure == "") || (err != nil && err.Error() != s.failure) ||
-			got.Message != s.message || r.facts.Devices != s.devices {
+		p.Unlock()
+		r := newResult()
+		err := p.checkSilence(r, p.Subscribe, now)
+		if got := r; (err == nil) != (s.failure == "") || (err != nil && err.Error() != s.failure) ||
+			got.Message != s.message || int(r.Values["devices"]) != s.devices {
 			t.Errorf("after %v: %v, %q, %d devices; want %q, %q, %d",
-				s.after, err, got.Message, r.facts.Devices, s.failure, s.message, s.devices)
+				s.after, err, got.Message, int(r.Values["devices"]), s.failure, s.message, s.devices)
 		}
 	}
 }
 
 // TestNoDevicePublishes checks that a filter that matches nothing is reported.
 func TestNoDevicePublishes(t *testing.T) {
-	p := compile(t, Check{Kind: "silence", Target: "mqtt://localhost", Subscribe: "home/+/state", Silent: time.Minute})
+	p := compile(t, probe.Check{Kind: "silence", Target: "mqtt://localhost", Subscribe: "home/+/state", Silent: time.Minute})
 	begin := time.Now()
-	p.listener.table.begin(begin, p.Subscribe, nil)
+	p.Begin(begin, p.Subscribe, nil)
 	for after, want := range map[time.Duration]string{
 		time.Minute: "", 61 * time.Second: "no message from any device under home/+/state for 1m0s",
 	} {
-		err := p.start(Occasion{}).checkSilence(&p.listener.table, begin.Add(after))
+		err := p.checkSilence(newResult(), p.Subscribe, begin.Add(after))
 		if (err == nil) != (want == "") || (err != nil && err.Error() != want) {
 			t.Errorf("after %v: %v, want %q", after, err, want)
-		}
-	}
-}
-
-func TestDeviceNames(t *testing.T) {
-	for _, x := range [][3]string{
-		{"home/+/state", "home/heater/state", "heater"}, {"home/#", "home/cellar/pump", "cellar/pump"}, {"+/+/state", "a/b/state", "a/b"},
-		{"$share/g/home/+", "home/x", "x"}, {"#", "a/b", "a/b"}, {"home/#", "home", "home"},
-		{"zigbee2mqtt/#/availability", "zigbee2mqtt/hall/lamp/availability", "hall/lamp"}, {"+/#/a/b", "x/y/a/b", "x/y"},
-		{"zigbee2mqtt/bridge/state", "zigbee2mqtt/bridge/state", "zigbee2mqtt/bridge/state"},
-	} {
-		if got := deviceName(x[0], x[1]); got != x[2] {
-			t.Errorf("%s of %s: got %q, want %q", x[1], x[0], got, x[2])
-		} else if back := topicOf(x[0], got); x[1] != "home" && back != x[1] {
-			t.Errorf("the topic of %s under %s is %q, want %q", got, x[0], back, x[1])
 		}
 	}
 }
@@ -108,8 +94,8 @@ func TestSilence(t *testing.T) {
 		return [][]byte{b}
 	})
 	heater := startHeater(t, address)
-	p := compile(t, Check{Kind: "silence", Target: line, Subscribe: "home/#", Silent: 30 * time.Second})
-	phases := func(r Result) (all []Phase) {
+	p := compile(t, probe.Check{Kind: "silence", Target: line, Subscribe: "home/#", Silent: 30 * time.Second})
+	phases := func(r probe.Result) (all []probe.Phase) {
 		for _, s := range r.Spans {
 			all = append(all, s.Phase)
 		}
@@ -120,26 +106,26 @@ func TestSilence(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	r := p.Run(t.Context(), Occasion{})
-	if r.Class != OK || !slices.Contains(phases(r), Subscribe) || r.Values["devices"] != 0 {
+	r := p.probe.Run(t.Context(), probe.Occasion{})
+	if r.Class != probe.OK || !slices.Contains(phases(r), probe.Subscribe) || r.Values["devices"] != 0 {
 		t.Fatalf("got %+v, want a successful run that subscribes and finds no devices", r)
 	}
 	say("home/heater")
-	for r.Values["devices"] == 0 && r.Class == OK {
-		r = p.Run(t.Context(), Occasion{})
+	for r.Values["devices"] == 0 && r.Class == probe.OK {
+		r = p.probe.Run(t.Context(), probe.Occasion{})
 	}
-	if r.Class != OK || r.Message != "new: heater" || slices.Contains(phases(r), Connect) {
+	if r.Class != probe.OK || r.Message != "new: heater" || slices.Contains(phases(r), probe.Connect) {
 		t.Errorf(`got %+v, want success with "new: heater" and no new connection`, r)
 	}
 	say("home/cut")
 	<-cut
-	for r.Class == OK {
-		r = p.Run(t.Context(), Occasion{})
+	for r.Class == probe.OK {
+		r = p.probe.Run(t.Context(), probe.Occasion{})
 	}
-	if r.Class != FailConnection || !strings.HasPrefix(r.Message, "since the last run: the server closed the connection") {
+	if r.Class != probe.FailConnection || !strings.HasPrefix(r.Message, "since the last run: the server closed the connection") {
 		t.Errorf("got %+v, want a failure because the server closed the connection since the last run", r)
 	}
-	if r = p.Run(t.Context(), Occasion{}); r.Class != OK || !slices.Contains(phases(r), Connect) {
+	if r = p.probe.Run(t.Context(), probe.Occasion{}); r.Class != probe.OK || !slices.Contains(phases(r), probe.Connect) {
 		t.Errorf("got %+v, want a successful run that reconnects", r)
 	}
 }
@@ -147,17 +133,18 @@ func TestSilence(t *testing.T) {
 // TestConcurrentFirstRuns lets two runs subscribe at the same time, as a run on request and a scheduled one can. Only
 // one of them keeps its connection, so that Close returns.
 func TestConcurrentFirstRuns(t *testing.T) {
-	p := compile(t, Check{Kind: "silence", Target: startBroker(t, broker.Options{}), Subscribe: "home/#", Silent: time.Minute})
+	c := probe.Check{Kind: "silence", Target: startBroker(t, broker.Options{}), Subscribe: "home/#", Silent: time.Minute}
 	var dialing, runs sync.WaitGroup
 	dialing.Add(2)
-	p.net.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+	together := func(ctx context.Context, network, address string) (net.Conn, error) {
 		dialing.Done()
 		dialing.Wait()
 		return new(net.Dialer).DialContext(ctx, network, address)
 	}
+	p := compileWith(t, c, probe.Options{Net: &dial.Options{Dial: together}}, Options{})
 	for range 2 {
 		runs.Go(func() {
-			if r := p.Run(t.Context(), Occasion{}); r.Class != OK {
+			if r := p.probe.Run(t.Context(), probe.Occasion{}); r.Class != probe.OK {
 				t.Errorf("got %+v, want a successful run", r)
 			}
 		})
@@ -168,8 +155,8 @@ func TestConcurrentFirstRuns(t *testing.T) {
 
 func TestListenerIsNotLimitedByTheDefaultWindow(t *testing.T) {
 	b, address := inprocess.Start(t, broker.Options{DefaultInflight: 1}, broker.Listener{URL: "tcp://127.0.0.1:0"})
-	p := compile(t, Check{Kind: "silence", Target: address, ClientID: "watch", Subscribe: "home/#", Silent: time.Minute})
-	if r := p.Run(t.Context(), Occasion{}); r.Class != OK {
+	p := compile(t, probe.Check{Kind: "silence", Target: address, ClientID: "watch", Subscribe: "home/#", Silent: time.Minute})
+	if r := p.probe.Run(t.Context(), probe.Occasion{}); r.Class != probe.OK {
 		t.Fatalf("got %+v, want a successful run", r)
 	}
 	limits := b.LimitsOf("watch")
@@ -179,40 +166,33 @@ func TestListenerIsNotLimitedByTheDefaultWindow(t *testing.T) {
 	}
 }
 
-func TestAQuietTopicDoesNotEndTheConnection(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p := compile(t, Check{Kind: KindValue, Target: "mqtt://127.0.0.1", Subscribe: "cellar/leak", Is: "true", KeepAlive: 18 * time.Hour})
-		p.net.Dial = func(context.Context, string, string) (net.Conn, error) {
-			near, far := net.Pipe()
-			go serveNoMessages(far)
-			return near, nil
+func TestASilenceProbeStatesEachEnd(t *testing.T) {
+	start := time.Now()
+	for want, act := range map[probe.Reason]func(*Watcher){
+		probe.Recovered:      func(p *Watcher) { p.noteMessage("f", start.Add(time.Hour), false) },
+		probe.WithinNewLimit: func(p *Watcher) { p.Silent = 2 * time.Hour },
+		probe.NotSelected:    func(p *Watcher) { p.Begin(start, "d/+", nil) },
+		probe.DeviceRemoved:  func(p *Watcher) { p.RemoveDevice(track.Removal{Names: map[string]bool{"f": true}}) },
+		probe.Forgotten:      func(p *Watcher) { p.ForgetAfter = 2 * time.Minute },
+	} {
+		c := probe.Check{Kind: "silence", Target: "mqtt://localhost", Subscribe: "c/+", Silent: time.Minute}
+		p := compile(t, c)
+		p.Begin(start, "c/+", nil)
+		p.noteMessage("f", start, false)
+		r := newResult()
+		_ = p.checkSilence(r, p.Subscribe, start.Add(time.Hour)) // it fails, because f is silent
+		if len(r.SilentSince) != 1 || r.SilentSince[0].UnixMilli() != start.UnixMilli() {
+			t.Fatalf("the silence begins at %v, want the last message", r.SilentSince)
 		}
-		for year := range 3 {
-			if r := p.Run(t.Context(), Occasion{}); r.Class != OK {
-				t.Fatalf("after %d years: got %q, want a successful run", year, r.Message)
-			}
-			time.Sleep(365 * 24 * time.Hour)
+		act(p)
+		_ = p.checkSilence(newResult(), p.Subscribe, start.Add(time.Hour))
+		var file bytes.Buffer
+		restarted := compile(t, c)
+		if err := p.WriteDevices(&file); err != nil || restarted.ReadDevices(&file) != nil {
+			t.Fatal("cannot store the devices:", err)
 		}
-	})
-}
-
-// serveNoMessages answers the short packets of a subscriber on a pipe.
-func serveNoMessages(c net.Conn) {
-	defer c.Close()
-	b := make([]byte, 1024)
-	for {
-		if _, err := c.Read(b); err != nil {
-			return
-		}
-		switch packet.Type(b[0] >> 4) {
-		case packet.CONNECT:
-			_, _ = c.Write([]byte{0x20, 3, 0, 0, 0})
-		case packet.SUBSCRIBE:
-			_, _ = c.Write([]byte{0x90, 4, b[2], b[3], 0, 1})
-		case packet.PINGREQ:
-			_, _ = c.Write([]byte{0xD0, 0})
-		default:
-			return
+		if got := restarted.Ended(); len(got) != 1 || got[0].Device != "f" || got[0].Reason != want {
+			t.Errorf("got the ends %v, want one for the reason %q", got, want)
 		}
 	}
 }

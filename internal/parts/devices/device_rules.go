@@ -7,6 +7,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/monitor"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/rule"
 	"github.com/myelin-mqtt/myelin/internal/parts/devices/series"
 	monitorpart "github.com/myelin-mqtt/myelin/internal/parts/monitor"
 	"github.com/myelin-mqtt/myelin/internal/payload/reading"
@@ -81,7 +82,7 @@ func (a *API) rulesOf(r *roster, e *entry, isAdmin bool) []DeviceRule {
 		if x.All == "" && i >= 0 && p.Each == "" {
 			x.Value = values[i].Name
 			x.Text = strings.Replace(x.Text, x.Value, values[i].Label, 1)
-			state := probe.StateInWords(values[i].Filter, values[i].Field, p.Is)
+			state := rule.StateInWords(values[i].Filter, values[i].Field, p.Is)
 			if entity := values[i].Entity(); entity != nil {
 				state = cmp.Or(entity.Meaning(p.Is), p.Is)
 			}
@@ -128,9 +129,9 @@ func describeRule(p monitor.StoredProbe, state monitor.RuleState, e *entry) Devi
 	return x
 }
 
-// isForAll reports whether p judges every value by a condition such as probe.IsAlarm.
+// isForAll reports whether p judges every value by a condition such as rule.IsAlarm.
 func isForAll(p monitor.StoredProbe, is string) bool {
-	return p.Is == is && slices.Contains(p.Field, probe.AnyField)
+	return p.Is == is && slices.Contains(p.Field, rule.AnyField)
 }
 
 // covers reports whether a rule judges a value.
@@ -140,26 +141,26 @@ func covers(p monitor.StoredProbe, v series.DeviceSeries) bool {
 		return false
 	case p.Each != "":
 		return slices.ContainsFunc(p.Field, func(field string) bool { return isInElement(v.Path, field) })
-	case isForAll(p, probe.IsAlarm):
+	case isForAll(p, rule.IsAlarm):
 		return v.Quantity().IsDetector()
-	case isForAll(p, probe.IsLowBattery):
+	case isForAll(p, rule.IsLowBattery):
 		return v.Quantity().IsBattery()
 	case len(p.Field) == 0:
 		return v.Path == ""
 	}
-	return slices.Contains(p.Field, v.Key) || probe.NamesField(p.Field, v.Field, v.Path)
+	return slices.Contains(p.Field, v.Key) || rule.NamesField(p.Field, v.Field, v.Path)
 }
 
 // isInNetworkOf reports whether p is a rule for all detectors or batteries that covers a gateway's network, or a Zigbee
 // detector that may not have sent a value yet.
 func (e *entry) isInNetworkOf(p monitor.StoredProbe) bool {
 	if e.declared() != nil {
-		return p.Subscribe == probe.WholeHome && slices.Contains(p.Field, probe.AnyField) && e.offersRulesForAll()
+		return p.Subscribe == rule.WholeHome && slices.Contains(p.Field, rule.AnyField) && e.offersRulesForAll()
 	}
 	if base := e.gatewayBase(); base != "" {
-		return slices.Contains(p.Field, probe.AnyField) && topic.Match(p.Subscribe, base+"any/device")
+		return slices.Contains(p.Field, rule.AnyField) && topic.Match(p.Subscribe, base+"any/device")
 	}
-	return e.isDetector() && isForAll(p, probe.IsAlarm) && topic.Match(p.Subscribe, e.details.topic)
+	return e.isDetector() && isForAll(p, rule.IsAlarm) && topic.Match(p.Subscribe, e.details.topic)
 }
 
 // offersRulesForAll reports whether the page of the device has the switches for all detectors and batteries.

@@ -4,12 +4,12 @@ import (
 	"testing"
 
 	"github.com/myelin-mqtt/myelin/internal/monitor"
-	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/rule"
 	"github.com/myelin-mqtt/myelin/internal/parts/devices/series"
 )
 
 func TestTheRuleForBatteriesCoversEachNameOfABattery(t *testing.T) {
-	rule := monitor.StoredProbe{Subscribe: "home/#", Field: []string{probe.AnyField}, Is: probe.IsLowBattery}
+	rule := monitor.StoredProbe{Subscribe: "home/#", Field: []string{rule.AnyField}, Is: rule.IsLowBattery}
 	for field, want := range map[string]bool{"battery": true, "battery_low": true, "battery_level": true, "voltage": false} {
 		var v series.DeviceSeries
 		v.Name = field

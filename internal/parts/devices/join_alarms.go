@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
-	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/track"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
 	"github.com/myelin-mqtt/myelin/internal/observe/declared"
 	"github.com/myelin-mqtt/myelin/internal/parts/devices/series"
@@ -100,7 +100,7 @@ func (r *roster) deviceOfValue(topic string, from current.Sender) int32 {
 		return i
 	}
 	e := entry{name: topic, source: fromProbe, details: &details{topic: topic}}
-	e.setStatus(probeStatus(probeEvidence{state: probe.DeviceHeard}))
+	e.setStatus(probeStatus(probeEvidence{state: track.DeviceHeard}))
 	i, known := r.others[e.id()]
 	if !known {
 		i = r.add(e)

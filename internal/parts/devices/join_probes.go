@@ -8,8 +8,8 @@ import (
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
-	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
+	"github.com/myelin-mqtt/myelin/internal/monitor/track"
 	"github.com/myelin-mqtt/myelin/internal/parts/devices/zigbee"
 	monitorpart "github.com/myelin-mqtt/myelin/internal/parts/monitor"
 )
@@ -66,8 +66,8 @@ func (a *API) addProbes(ctx context.Context, r *roster, b *broker.Broker) {
 	var all []hearing // processed afterwards, because the probe is blocked while its devices are listed
 	w := new(watcher)
 	here := m.Location()
-	m.Devices(monitor.Device{}, 1, func(of series.Series, d *probe.DeviceState) bool {
-		if d.State == probe.DeviceLeft || (of.Location != here && !elsewhere[of.Probe]) {
+	m.Devices(monitor.Device{}, 1, func(of series.Series, d *track.DeviceState) bool {
+		if d.State == track.DeviceLeft || (of.Location != here && !elsewhere[of.Probe]) {
 			return false
 		}
 		if of != w.Series {
@@ -150,7 +150,7 @@ func (r *roster) named(by *watcher, name string) int32 {
 // reliable.
 func (e *entry) hear(by *watcher, state string, last, since int64, now time.Time) {
 	isLate := by.isWatch() || now.Sub(time.Unix(since, 0)) >= by.limit
-	missing := state == probe.DeviceSilent || (state == probe.DeviceOffline && isLate)
+	missing := state == track.DeviceSilent || (state == track.DeviceOffline && isLate)
 	if e.details != nil && (e.details.overdue || e.details.missed) {
 		return
 	}
@@ -186,7 +186,7 @@ func (a *API) describeWatched(rows []*DeviceRow) {
 	if len(wanted) == 0 || m == nil {
 		return
 	}
-	for _, d := range m.Devices(monitor.Device{}, 4*len(wanted), func(of series.Series, d *probe.DeviceState) bool {
+	for _, d := range m.Devices(monitor.Device{}, 4*len(wanted), func(of series.Series, d *track.DeviceState) bool {
 		return wanted[[2]string{of.Probe, d.Device}] != nil
 	}) {
 		x := wanted[[2]string{d.Probe, d.Device}]

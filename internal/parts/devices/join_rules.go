@@ -12,6 +12,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/rule"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
 	monitorpart "github.com/myelin-mqtt/myelin/internal/parts/monitor"
 	"github.com/myelin-mqtt/myelin/internal/payload/reading"
@@ -67,9 +68,9 @@ func (a *API) addMatches(ctx context.Context, r *roster, b *broker.Broker) {
 }
 
 // isUnheardAlarm reports whether a match is an alarm on a topic that only the rule hears, because no history keeps it.
-func (a *API) isUnheardAlarm(rule monitor.StoredProbe, m *probe.Match) bool {
+func (a *API) isUnheardAlarm(p monitor.StoredProbe, m *probe.Match) bool {
 	value := reading.Reading{Quantity: m.Quantity(), Text: m.Value}
-	isAlarm := value.Detection() == reading.Alarm || isForAll(rule, probe.IsAlarm)
+	isAlarm := value.Detection() == reading.Alarm || isForAll(p, rule.IsAlarm)
 	return isAlarm && !a.values.Keeps(m.Topic)
 }
 
@@ -121,7 +122,7 @@ func (r *roster) deviceWithTopic(name, topic string) int32 {
 // devices does not say which one is meant. If the name is the whole topic, a level such as home or garage may equal a
 // user by chance, so a user that has a client of its own does not count.
 func (r *roster) namedUser(name, topic string) int32 {
-	user := probe.NamedUser(name, "", func(user string) bool {
+	user := rule.NamedUser(name, "", func(user string) bool {
 		i, ok := r.users[user]
 		return ok && !r.all[i].group && (name != topic || r.all[i].reported.state == judge.Never)
 	})
@@ -155,7 +156,7 @@ func (a *API) deviceAt(r *roster, name, topic string, from *sender, client func(
 	return client(name)
 }
 
-// identify implements probe.Options.Identify. The monitor puts the results into an alert.
+// identify implements rule.Options.Identify. The monitor puts the results into an alert.
 func (a *API) identify(ctx context.Context, s *api.Server, m *probe.Match) (id, label string) {
 	r, err := a.roster(ctx, s, time.Second/2)
 	if err != nil { // the monitor is stopping

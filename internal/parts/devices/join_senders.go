@@ -12,8 +12,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/privileged"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
-	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
+	"github.com/myelin-mqtt/myelin/internal/monitor/track"
 )
 
 // A probe names a device after its topic, so a client that a probe hears may have two names. This file finds the client
@@ -48,7 +48,7 @@ func heardTopics(m *monitor.Monitor, devices map[heardName]bool) map[heardName]s
 		return nil
 	}
 	here := m.Location()
-	isWanted := func(of series.Series, d *probe.DeviceState) bool {
+	isWanted := func(of series.Series, d *track.DeviceState) bool {
 		return of.Location == here && devices[heardName{of.Probe, d.Device}]
 	}
 	topics := map[heardName]string{}

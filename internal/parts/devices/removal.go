@@ -13,7 +13,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/core/privileged"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
-	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/track"
 	"github.com/myelin-mqtt/myelin/internal/parts/devices/removed"
 	monitorpart "github.com/myelin-mqtt/myelin/internal/parts/monitor"
 	"github.com/myelin-mqtt/myelin/internal/parts/users"
@@ -262,7 +262,7 @@ func (a *API) applyRemovals() {
 	if news == nil {
 		return
 	}
-	x := probe.Removal{Names: set{}, Topics: set{}}
+	x := track.Removal{Names: set{}, Topics: set{}}
 	for _, r := range news {
 		for _, name := range slices.Concat(r.Users, r.Clients) {
 			x.Names[name] = true
@@ -278,7 +278,7 @@ func (a *API) applyRemovals() {
 }
 
 // removeFromProbes makes the probes on this broker forget a device.
-func (a *API) removeFromProbes(x probe.Removal) {
+func (a *API) removeFromProbes(x track.Removal) {
 	m := a.runningMonitor()
 	if m == nil {
 		return

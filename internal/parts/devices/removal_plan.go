@@ -15,6 +15,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/track"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
 	"github.com/myelin-mqtt/myelin/internal/observe/declared"
 	"github.com/myelin-mqtt/myelin/internal/parts/devices/feed"
@@ -44,7 +45,7 @@ type removalPlan struct {
 
 	clients, probes set
 	values          int
-	probe.Removal       // its Topics also have those without a retained message
+	track.Removal       // its Topics also have those without a retained message
 	discovery       set // cleared with an empty message
 	sharedTopics    set // they stay, because other devices use them too
 	ownDiscovery    set // on shared topics; see feed.OwnTopic
@@ -57,7 +58,7 @@ type removalPlan struct {
 func (a *API) planRemoval(b *broker.Broker, r *roster, e *entry) *removalPlan {
 	p := &removalPlan{
 		roster: r, device: e, rows: map[*entry]bool{e: true}, clients: set{}, probes: set{}, discovery: set{},
-		sharedTopics: set{}, ownDiscovery: set{}, Removal: probe.Removal{Names: set{}, Topics: set{}, Fields: set{}},
+		sharedTopics: set{}, ownDiscovery: set{}, Removal: track.Removal{Names: set{}, Topics: set{}, Fields: set{}},
 		lasting: e.source == fromZigbee,
 	}
 	if e.source == dropped {

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
-	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/rule"
 	"github.com/myelin-mqtt/myelin/internal/parts/devices/feed"
 	"github.com/myelin-mqtt/myelin/internal/parts/devices/rules"
 	"github.com/myelin-mqtt/myelin/internal/parts/devices/series"
@@ -77,7 +77,7 @@ func (a *API) coverElements(p *monitorpart.ProbeParams, x *subject, in *watchIn)
 func isInElement(path, field string) bool { return strings.HasSuffix("."+path, "."+field) }
 
 // ruleUserOf returns the stored user of a device, or nil.
-func (a *API) ruleUserOf(e *entry) probe.User {
+func (a *API) ruleUserOf(e *entry) rule.User {
 	if e.user == nil {
 		return nil
 	}

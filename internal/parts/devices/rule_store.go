@@ -11,6 +11,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/rule"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
 	"github.com/myelin-mqtt/myelin/internal/parts/devices/rules"
 	"github.com/myelin-mqtt/myelin/internal/parts/devices/series"
@@ -22,7 +23,7 @@ import (
 )
 
 // gatewayRules maps the values of the parameter all to the condition of their rule.
-var gatewayRules = map[string]string{"detectors": probe.IsAlarm, "batteries": probe.IsLowBattery}
+var gatewayRules = map[string]string{"detectors": rule.IsAlarm, "batteries": rule.IsLowBattery}
 
 // ruleFor returns the rule that a request to watch-device describes. r and e are nil for the whole home.
 func (a *API) ruleFor(ctx context.Context, s *api.Server, r *roster, e *entry, in *watchIn) (p monitorpart.ProbeParams, err error) {
@@ -76,16 +77,16 @@ func coverNetwork(p *monitorpart.ProbeParams, e *entry, in *watchIn) error {
 	switch {
 	case e == nil:
 		p.Name = cmp.Or(in.Filter, "home") + ": " + in.All
-		p.Subscribe = cmp.Or(in.Filter, probe.WholeHome)
+		p.Subscribe = cmp.Or(in.Filter, rule.WholeHome)
 	case e.gatewayBase() == "":
 		return api.BadRequest("all: "+fault.Quote(e.name)+" is not a zigbee2mqtt gateway", "omit the device to cover the whole home")
 	default:
 		p.Name = e.name + ": " + in.All
 		p.Subscribe = cmp.Or(in.Filter, e.gatewayBase()+"#")
 	}
-	p.Field = []string{probe.AnyField}
+	p.Field = []string{rule.AnyField}
 	p.Is = gatewayRules[in.All]
-	if p.Is == probe.IsLowBattery {
+	if p.Is == rule.IsLowBattery {
 		p.Severity = cmp.Or(p.Severity, "warning")
 	}
 	return nil

@@ -2,7 +2,7 @@ package devices
 
 import (
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
-	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/track"
 )
 
 // This file decides the reported state of a device, with one function for each source. In each function, the first
@@ -84,18 +84,18 @@ func childStatus(x childEvidence) status {
 
 // probeEvidence is what is known about a device that has neither a connection nor a gateway, but only a topic.
 type probeEvidence struct {
-	state     string // as in probe.DeviceState, or "" before the first observation
+	state     string // as in track.DeviceState, or "" before the first observation
 	since     int64
 	lastHeard int64
 }
 
 func probeStatus(x probeEvidence) status {
 	switch x.state {
-	case probe.DeviceOffline:
+	case track.DeviceOffline:
 		return status{state: judge.Offline, since: x.since, lastSeen: x.lastHeard}
-	case probe.DeviceOnline:
+	case track.DeviceOnline:
 		return status{state: judge.Online, since: x.since, lastSeen: x.lastHeard}
-	case probe.DeviceHeard:
+	case track.DeviceHeard:
 		return status{state: judge.Heard, since: x.lastHeard, lastSeen: x.lastHeard}
 	}
 	return status{state: judge.Unknown, since: x.since, lastSeen: x.lastHeard}

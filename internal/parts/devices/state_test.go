@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
-	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/track"
 )
 
 func TestReportedStates(t *testing.T) {
@@ -45,10 +45,10 @@ func TestReportedStates(t *testing.T) {
 			child(childEvidence{hasAvailability: true, mayBeRepeat: true}), status{since, since, judge.Offline, noReason},
 		},
 		"dead Zigbee device": {child(childEvidence{hasAvailability: true}), status{since, seen, judge.Offline, noReason}},
-		"offline topic":      {topic(probe.DeviceOffline), status{since, seen, judge.Offline, noReason}},
-		"online topic":       {topic(probe.DeviceOnline), status{since, seen, judge.Online, noReason}},
-		"heard topic":        {topic(probe.DeviceHeard), status{seen, seen, judge.Heard, noReason}},
-		"silent topic":       {topic(probe.DeviceSilent), status{since, seen, judge.Unknown, noReason}},
+		"offline topic":      {topic(track.DeviceOffline), status{since, seen, judge.Offline, noReason}},
+		"online topic":       {topic(track.DeviceOnline), status{since, seen, judge.Online, noReason}},
+		"heard topic":        {topic(track.DeviceHeard), status{seen, seen, judge.Heard, noReason}},
+		"silent topic":       {topic(track.DeviceSilent), status{since, seen, judge.Unknown, noReason}},
 	} {
 		if x.got != x.want {
 			t.Errorf("%s: got %+v, want %+v", name, x.got, x.want)

@@ -14,6 +14,7 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/core/privileged"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/watch"
 	"github.com/myelin-mqtt/myelin/internal/parts/devices/visits"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -93,12 +94,12 @@ func (h *virtualHome) publish(c net.Conn, topic, payload string, retain bool) {
 func (h *virtualHome) add(id string, limit int, habit func(minute int) bool) *virtualDevice {
 	_, name, _ := strings.Cut(id, ":")
 	check := probe.Check{Name: id, Kind: "online", Target: "tcp://localhost", Silent: time.Duration(limit) * time.Minute}
-	sight := func(ctx context.Context) (probe.Sighting, error) { return h.api.sight(ctx, h.server, id, check.Silent) }
-	watch, err := probe.Compile(check, probe.Options{OneDevice: name, Sight: sight})
+	sight := func(ctx context.Context) (watch.Sighting, error) { return h.api.sight(ctx, h.server, id, check.Silent) }
+	p, err := probe.Compile(check, probe.Options{Stateful: &watch.Watcher{Options: watch.Options{OneDevice: name, Sight: sight}}})
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	d := &virtualDevice{id: id, limit: limit, habit: habit, watch: watch}
+	d := &virtualDevice{id: id, limit: limit, habit: habit, watch: p}
 	h.devices = append(h.devices, d)
 	return d
 }

@@ -11,7 +11,9 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor/alert"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/monitor/remote"
+	"github.com/myelin-mqtt/myelin/internal/monitor/rule"
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
+	"github.com/myelin-mqtt/myelin/internal/monitor/watch"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
@@ -25,7 +27,7 @@ type API struct {
 	Watchlist *Watchlist
 	// Sight looks up the state of a watched device; see monitor.Broker. The devices part sets it before the monitor
 	// runs.
-	Sight func(ctx context.Context, id string, limit time.Duration) (probe.Sighting, error)
+	Sight func(ctx context.Context, id string, limit time.Duration) (watch.Sighting, error)
 	// CheckSelection returns an error if the roles or attributes of a rule seem to be mistyped. It may be nil.
 	CheckSelection func(monitor.StoredProbe) error
 	// Complete adds what only the devices part knows to a probe that is about to be stored. It may be nil.
@@ -33,11 +35,11 @@ type API struct {
 	// DeviceAt finds the device that matches a rule; see monitor.Broker. The devices part sets it too.
 	DeviceAt func(context.Context, *probe.Match) (id, label string)
 	// Values looks into the table of current values, which the devices part has.
-	Values probe.Values
+	Values rule.Values
 	// Declarations also come from the devices part.
-	Declarations probe.Declarations
+	Declarations rule.Declarations
 	// Users comes from there too. It is nil without stored users.
-	Users probe.Users
+	Users rule.Users
 	// ForgetAlarm ends the alarm behind a match of a rule with the given target, if there is one. It may be nil.
 	ForgetAlarm func(target, topic, field string)
 

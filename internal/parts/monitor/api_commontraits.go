@@ -13,7 +13,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
 	"github.com/myelin-mqtt/myelin/internal/monitor/alert"
-	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/track"
 )
 
 // CommonTrait is a property that most silent devices share and few working devices have.
@@ -152,7 +152,7 @@ func traitsOf(m *monitor.Monitor, states []monitor.State, b *broker.Broker, some
 	}
 	for _, d := range findDevices(m, some) {
 		x := traits{1, map[string][]string{"location": {d.Location}}, d.Heard, d.Usual}
-		if d.State == probe.DeviceOffline {
+		if d.State == track.DeviceOffline {
 			x.heard = d.Since
 		}
 		if d.Longer {

@@ -7,8 +7,8 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/monitor"
 	"github.com/myelin-mqtt/myelin/internal/monitor/alert"
-	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
+	"github.com/myelin-mqtt/myelin/internal/monitor/track"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
@@ -39,7 +39,7 @@ func deviceInfo(d *monitor.Device) DeviceInfo {
 		Topic:    d.Topic,
 		Words:    d.Words,
 	}
-	if d.State == probe.DeviceMatching {
+	if d.State == track.DeviceMatching {
 		x.Offline = time.Time{}
 	}
 	return x
@@ -63,7 +63,7 @@ func devices(_ context.Context, m Monitoring, in *devicesIn) (page api.Page[Devi
 	behind.Location = from[1]
 	behind.Device = from[2]
 	match := strings.ToLower(in.Match)
-	all := m.Monitor.DevicesAndMatches(behind, in.Limit+1, func(of series.Series, d *probe.DeviceState) bool {
+	all := m.Monitor.DevicesAndMatches(behind, in.Limit+1, func(of series.Series, d *track.DeviceState) bool {
 		switch {
 		case in.Probe != "" && !alert.Like(in.Probe, of.Probe),
 			in.Location != "" && in.Location != of.Location,

@@ -13,6 +13,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
+	"github.com/myelin-mqtt/myelin/internal/monitor/track"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/test/apitest"
 )
@@ -91,8 +92,8 @@ func TestDevices(t *testing.T) {
 		page := must[api.Page[DeviceInfo]](w, "devices", told)
 		var all []string
 		for _, d := range page.Items {
-			if d.State == probe.DeviceHeard != (time.Since(d.Heard) < time.Hour) ||
-				d.State == probe.DeviceOffline == d.Offline.IsZero() || (d.Probe == "sensors" && d.Limit != 600) {
+			if d.State == track.DeviceHeard != (time.Since(d.Heard) < time.Hour) ||
+				d.State == track.DeviceOffline == d.Offline.IsZero() || (d.Probe == "sensors" && d.Limit != 600) {
 				t.Errorf("got %+v, want times that match the state, and a limit of 600 for sensors", d)
 			}
 			all = append(all, d.Probe+" "+d.Location+" "+d.Device+" "+d.State)
@@ -149,7 +150,7 @@ func TestDevices(t *testing.T) {
 		}
 	}
 	must[ForgottenDevice](w, "forget-device", map[string]any{"probe": "plugs", "device": "lamp"})
-	if got := must[api.Page[DeviceInfo]](w, "devices", map[string]any{"probe": "plugs"}).Items; got[0].State != probe.DeviceLeft {
+	if got := must[api.Page[DeviceInfo]](w, "devices", map[string]any{"probe": "plugs"}).Items; got[0].State != track.DeviceLeft {
 		t.Errorf("after forget-device the devices are %+v", got)
 	}
 	if r, err := m.Now(t.Context(), "plugs"); err != nil || r.Class != probe.OK || r.Message != "gone: lamp" {

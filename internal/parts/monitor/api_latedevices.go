@@ -10,8 +10,8 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/monitor"
 	"github.com/myelin-mqtt/myelin/internal/monitor/alert"
-	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
+	"github.com/myelin-mqtt/myelin/internal/monitor/track"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
@@ -86,9 +86,9 @@ func (a *API) lateDevices(ctx context.Context, s *api.Server, in *lateDevicesIn)
 	latest := topDevices(in.Limit)
 	silent := topDevices(maxCompared)
 	others := topDevices(maxCompared)
-	m.Monitor.Devices(monitor.Device{}, 1, func(of series.Series, d *probe.DeviceState) bool {
+	m.Monitor.Devices(monitor.Device{}, 1, func(of series.Series, d *track.DeviceState) bool {
 		switch {
-		case d.State == probe.DeviceLeft,
+		case d.State == track.DeviceLeft,
 			of.Location != here && known[of.Probe],
 			in.Probe != "" && !alert.Like(in.Probe, of.Probe),
 			match != "" && !strings.Contains(strings.ToLower(d.Device), match):
@@ -131,7 +131,7 @@ func findDevices(m *monitor.Monitor, wanted []rankedDevice) []*monitor.Device {
 		places[d.deviceKey] = i
 	}
 	found := make([]*monitor.Device, len(wanted))
-	for _, d := range m.Devices(monitor.Device{}, len(wanted)+1, func(of series.Series, d *probe.DeviceState) bool {
+	for _, d := range m.Devices(monitor.Device{}, len(wanted)+1, func(of series.Series, d *track.DeviceState) bool {
 		_, ok := places[deviceKey{of, d.Device}]
 		return ok
 	}) {

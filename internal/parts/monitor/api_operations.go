@@ -6,9 +6,9 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/monitor"
 	"github.com/myelin-mqtt/myelin/internal/monitor/alert"
-	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/monitor/remote"
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
+	"github.com/myelin-mqtt/myelin/internal/monitor/track"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
@@ -92,10 +92,10 @@ func knownErrors() []api.KnownError {
 			Hint: "`myelin ctl silence list` lists them; silences in the configuration can only be removed there",
 		},
 		{
-			Err: probe.ErrNoDevice, Status: http.StatusNotFound,
+			Err: track.ErrNoDevice, Status: http.StatusNotFound,
 			Hint: "`myelin ctl probe devices` lists them; for a device at another location, run this command at its agent",
 		},
-		{Err: probe.ErrListedDevice, Status: http.StatusConflict, Hint: "remove it from `devices` in the monitor's file and reload"},
+		{Err: track.ErrListedDevice, Status: http.StatusConflict, Hint: "remove it from `devices` in the monitor's file and reload"},
 		{Err: series.ErrCursor, Status: http.StatusBadRequest, Hint: "use the next value from the previous page"},
 		{Err: series.ErrTooMany, Status: http.StatusBadRequest, Hint: "use a longer step"},
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/rule"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
@@ -80,7 +81,7 @@ func limit(name, text string) (x *float64, err error) {
 	if text == "" {
 		return x, nil
 	}
-	number, err := probe.ParseLimit(text)
+	number, err := rule.ParseLimit(text)
 	if err != nil {
 		return nil, api.BadRequest(name+": "+fault.Quote(text)+" "+err.Error(), "for example -15, 0.5 or 1500, without a unit")
 	}

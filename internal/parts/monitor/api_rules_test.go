@@ -17,6 +17,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/dial"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/watch"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/test/inprocess"
 	"github.com/myelin-mqtt/myelin/test/wait"
@@ -40,7 +41,7 @@ func monitorOf(t *testing.T, node inprocess.Node, file string, probes ...monitor
 	own := monitor.Broker{
 		Target:   "tcp://127.0.0.1:1",
 		Net:      &dial.Options{Dial: node.Pipes.Dial},
-		Sight:    func(context.Context, string, time.Duration) (probe.Sighting, error) { return probe.Sighting{}, nil },
+		Sight:    func(context.Context, string, time.Duration) (watch.Sighting, error) { return watch.Sighting{}, nil },
 		DeviceAt: func(_ context.Context, m *probe.Match) (id, label string) { return "zigbee:" + m.Device, "" },
 	}
 	o := monitor.Options{Store: fixedStore{probes, own}}

@@ -19,6 +19,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/cli"
 	"github.com/myelin-mqtt/myelin/internal/dial"
+	"github.com/myelin-mqtt/myelin/internal/monitor"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 	"github.com/myelin-mqtt/myelin/internal/server/part"
@@ -254,7 +255,7 @@ func (x *probeRun) compile() (*probe.Probe, error) {
 	}
 	o.Net = &dial.Options{TLS: c.TLS, Dial: c.Dial, Header: c.Header, Network: c.Network}
 	o.Password = c.Password
-	p, err := probe.Compile(*k, o)
+	p, err := monitor.Compile(*k, o)
 	return p, inFlags(err)
 }
 
@@ -266,7 +267,7 @@ func (x *probeRun) compileFile(o probe.Options) (*probe.Probe, error) {
 	}
 	o.Folder = filepath.Dir(x.file)
 	o.Target = x.command.Flags().Arg(0)
-	p, err := probe.Read(x.file, text, o)
+	p, err := probe.Read(x.file, text, func(c probe.Check) (*probe.Probe, error) { return monitor.Compile(c, o) })
 	if err != nil {
 		return nil, cli.Failure("usage", err, "")
 	}

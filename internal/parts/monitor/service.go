@@ -19,7 +19,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/transport"
 	"github.com/myelin-mqtt/myelin/internal/forward"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
-	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/rule"
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
 	"github.com/myelin-mqtt/myelin/internal/parts/cluster"
 	"github.com/myelin-mqtt/myelin/internal/parts/forwards"
@@ -251,7 +251,7 @@ func standIn() *monitor.Host {
 }
 
 // standInUsers lets a rule that needs stored users pass validation. Its methods are never called.
-type standInUsers struct{ probe.Users }
+type standInUsers struct{ rule.Users }
 
 // standInFor returns a placeholder host for validating a monitor's file. The host has a default target and listener
 // probes only if a broker with the configuration c would have them.

@@ -4,22 +4,22 @@ import (
 	"slices"
 
 	"github.com/myelin-mqtt/myelin/internal/access/identity"
-	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/rule"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
 )
 
-// ruleUsers implements probe.Users.
+// ruleUsers implements rule.Users.
 type ruleUsers struct{ values *Feed }
 
 // UsersForRules returns the stored users as rules need them, or nil if the broker stores none.
-func (f *Feed) UsersForRules() probe.Users {
+func (f *Feed) UsersForRules() rule.Users {
 	if f.o.Users == nil {
 		return nil
 	}
 	return ruleUsers{f}
 }
 
-func (a ruleUsers) User(name string) probe.User { return RuleUser(a.values.o.Users.User(name)) }
+func (a ruleUsers) User(name string) rule.User { return RuleUser(a.values.o.Users.User(name)) }
 
 func (a ruleUsers) SenderAt(topic string) (name string, isKnown bool) {
 	isKnown = a.values.HasTopic(topic)
@@ -44,7 +44,7 @@ func (a ruleUsers) IsLeftOver(topic string) bool {
 }
 
 // RuleUser returns a stored user as rules need it. It returns nil if u is nil.
-func RuleUser(u *identity.User) probe.User {
+func RuleUser(u *identity.User) rule.User {
 	if u == nil {
 		return nil
 	}

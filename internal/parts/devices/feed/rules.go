@@ -7,7 +7,7 @@ import (
 	"time"
 
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
-	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/rule"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
 	"github.com/myelin-mqtt/myelin/internal/observe/declared"
 	"github.com/myelin-mqtt/myelin/internal/parts/devices/zigbee"
@@ -15,12 +15,12 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// ruleDeclarations implements probe.Declarations. A rule does not know who has sent a message, so the last sender on
+// ruleDeclarations implements rule.Declarations. A rule does not know who has sent a message, so the last sender on
 // the topic stands in.
 type ruleDeclarations struct{ values *Feed }
 
 // DeclarationsForRules returns the declarations as rules need them.
-func (f *Feed) DeclarationsForRules() probe.Declarations { return ruleDeclarations{f} }
+func (f *Feed) DeclarationsForRules() rule.Declarations { return ruleDeclarations{f} }
 
 func (a ruleDeclarations) Read(topic string, payload []byte, wants func(field string) bool) []reading.Reading {
 	f := a.values
@@ -81,7 +81,7 @@ func (a ruleDeclarations) TextAt(field, text string, sent, now time.Time) (_ str
 	return text, sent
 }
 
-func (a ruleDeclarations) Known(after uint64, wants func(field string) bool) (all []probe.Known, revision uint64) {
+func (a ruleDeclarations) Known(after uint64, wants func(field string) bool) (all []rule.Known, revision uint64) {
 	f := a.values
 	if !f.filled.Load() {
 		return nil, 0
@@ -96,7 +96,7 @@ func (a ruleDeclarations) Known(after uint64, wants func(field string) bool) (al
 		// Without a history, the rule itself may have heard a newer value.
 		if v.Source != current.Imported && (f.Keeps(v.Topic) || after == 0) && !f.isLongGone(v) {
 			onlyRetained := v.Source == current.Retained && f.Keeps(v.Topic)
-			all = append(all, probe.Known{Reading: f.presentReading(v), At: v.At, OnlyRetained: onlyRetained})
+			all = append(all, rule.Known{Reading: f.presentReading(v), At: v.At, OnlyRetained: onlyRetained})
 		}
 	}
 	return all, revision
@@ -132,7 +132,7 @@ func (f *Feed) presentReading(v *current.Value) reading.Reading {
 }
 
 // ForRule returns the current values on the topics that a rule covers. ready is false while the table is refilled.
-func (f *Feed) ForRule(covers func(*reading.Reading) bool) (all []probe.Known, ready bool) {
+func (f *Feed) ForRule(covers func(*reading.Reading) bool) (all []rule.Known, ready bool) {
 	if !f.filled.Load() {
 		return nil, false
 	}
@@ -140,14 +140,14 @@ func (f *Feed) ForRule(covers func(*reading.Reading) bool) (all []probe.Known, r
 	for _, v := range f.Matching(func(v *current.Value) bool { return covers(&v.Reading) }) {
 		switch {
 		case f.isLongGone(&v): // like an imported value, it must keep its retained copy from raising an alert
-			all = append(all, probe.Known{Reading: v.Reading, At: v.At, Imported: true})
+			all = append(all, rule.Known{Reading: v.Reading, At: v.At, Imported: true})
 		case v.Source == current.Retained:
 		case v.Source == current.Imported:
 			if f.isStillImported(v.Topic) {
-				all = append(all, probe.Known{Reading: v.Reading, At: v.At, Imported: true})
+				all = append(all, rule.Known{Reading: v.Reading, At: v.At, Imported: true})
 			}
 		case !f.isOrphan(&v):
-			all = append(all, probe.Known{Reading: f.presentReading(&v), At: v.At, MayBeOld: v.Source == current.Glimpsed})
+			all = append(all, rule.Known{Reading: f.presentReading(&v), At: v.At, MayBeOld: v.Source == current.Glimpsed})
 		}
 	}
 	return all, true

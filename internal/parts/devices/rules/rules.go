@@ -14,7 +14,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
-	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/rule"
 	"github.com/myelin-mqtt/myelin/internal/parts/devices/feed"
 	monitorpart "github.com/myelin-mqtt/myelin/internal/parts/monitor"
 	"github.com/myelin-mqtt/myelin/internal/payload/reading"
@@ -34,7 +34,7 @@ func Name(p monitorpart.ProbeParams, stored map[string]monitor.StoredProbe) stri
 		}
 		condition := conditionOf(x.Above != nil || x.AboveAttribute != "", x.Below != nil || x.BelowAttribute != "", x.Is != "")
 		sameCondition := condition == Condition(&p) && hasSameDevices(x.FleetSettings, p.FleetParams)
-		if sameValue && sameCondition && (x.Is == p.Is || !slices.Contains(p.Field, probe.AnyField)) {
+		if sameValue && sameCondition && (x.Is == p.Is || !slices.Contains(p.Field, rule.AnyField)) {
 			same = append(same, name)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/rule"
 	"github.com/myelin-mqtt/myelin/internal/observe/declared"
 	monitorpart "github.com/myelin-mqtt/myelin/internal/parts/monitor"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
@@ -42,7 +43,7 @@ func (s *DeviceSeries) CheckCondition(p *monitorpart.ProbeParams) error {
 	isTruth := func(text string) bool {
 		return slices.Contains([]string{"true", "false", "on", "off"}, strings.ToLower(text))
 	}
-	if s.Numeric && slices.Contains([]string{"low", "high", probe.IsLowBattery}, strings.ToLower(p.Is)) {
+	if s.Numeric && slices.Contains([]string{"low", "high", rule.IsLowBattery}, strings.ToLower(p.Is)) {
 		return api.BadRequest("is: "+fault.Quote(s.Name)+" is a number", "the current value is "+s.Value+"; use below or above")
 	}
 	if !isTruth(s.Value) {
