@@ -14,11 +14,11 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/base/budget"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/cluster"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
 	"github.com/myelin-mqtt/myelin/internal/forward"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
-	"github.com/myelin-mqtt/myelin/internal/parts/cluster"
 	"github.com/myelin-mqtt/myelin/internal/parts/diagnosis"
 	"github.com/myelin-mqtt/myelin/internal/parts/forwards"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
@@ -126,7 +126,7 @@ func (s *service) prepare(o *broker.Options) {
 func (s *service) start(context.Context) (stop func(), err error) {
 	s.closeLedger = func() {}
 	forwards.Warn(s.Log, warnings(s.Started))
-	if n := part.Find[cluster.Service](s.Host).Node; n != nil {
+	if n := *part.Find[*cluster.Node](s.Host); n != nil {
 		s.others.node = n
 		s.others.started.Store(s.active() == nil)
 		n.ReportHistory(s.describe)

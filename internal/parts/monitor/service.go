@@ -14,6 +14,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/access/auth"
 	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	"github.com/myelin-mqtt/myelin/internal/cluster"
 	"github.com/myelin-mqtt/myelin/internal/cluster/standby"
 	"github.com/myelin-mqtt/myelin/internal/core/privileged"
 	"github.com/myelin-mqtt/myelin/internal/core/transport"
@@ -21,7 +22,6 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor"
 	"github.com/myelin-mqtt/myelin/internal/monitor/rule"
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
-	"github.com/myelin-mqtt/myelin/internal/parts/cluster"
 	"github.com/myelin-mqtt/myelin/internal/parts/forwards"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
@@ -53,7 +53,7 @@ func newService(h *part.Host) part.Service {
 		s.runner.onOpen = sync.OnceFunc(func() { close(s.started) })
 		x.Options = s.options
 		x.Shared = func() map[string]string {
-			return map[string]string{"monitor.config": cluster.HashFile(s.settings.Config)}
+			return map[string]string{"monitor.config": part.HashFile(s.settings.Config)}
 		}
 		if h.Started.Node == "" { // in a cluster, nodes copy it from each other
 			name := filepath.Join("monitor", series.File)
@@ -65,7 +65,7 @@ func newService(h *part.Host) part.Service {
 
 func (s *service) options(o *broker.Options) {
 	o.ReservedFiles += min(max(transport.MaxFiles()/16, 16), 256)
-	part.Find[cluster.Service](s.Host).Monitors = true
+	s.Monitors = true
 }
 
 func (s *service) useCatalog() (err error) {
@@ -82,7 +82,7 @@ func (s *service) extend(o *api.Options) {
 	s.forwards = part.Find[forwards.Service](s.Host).Set
 	part.Find[forwards.Service](s.Host).Watch(s.runner.refresh)
 	s.Running = s.runner.current.Load
-	if node := part.Find[cluster.Service](s.Host).Node; node != nil {
+	if node := *part.Find[*cluster.Node](s.Host); node != nil {
 		s.group = node.Monitor
 		s.Placement = node.Monitor
 	}

@@ -2,7 +2,11 @@ package part
 
 import (
 	"context"
+	"crypto/sha256"
+	"fmt"
+	"io"
 	"log/slog"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -84,6 +88,7 @@ type Host struct {
 	Rules         *acl.Authorizer
 	Catalog       store.Catalog   // nil: the store has none
 	Identities    *identity.Table // the stored users, from a service; nil: there are none
+	Monitors      bool            // this node can run the monitor; a service sets it in its Options
 	Broker        *broker.Broker
 	Web           *api.Server
 
@@ -114,6 +119,20 @@ func Find[T any](h *Host) *T {
 		}
 	}
 	return new(T)
+}
+
+// HashFile returns a hash of a file that should be the same on all nodes, or "" if it cannot be read.
+func HashFile(name string) string {
+	f, err := os.Open(name)
+	if err != nil {
+		return ""
+	}
+	defer f.Close() //nolint:errcheck // it was only read
+	h := sha256.New()
+	if _, err := io.Copy(h, io.LimitReader(f, 64<<20)); err != nil { // larger files are refused where they are parsed
+		return ""
+	}
+	return fmt.Sprintf("%x", h.Sum(nil))
 }
 
 // Settings returns the settings in effect. A setting that needs a restart shows the value that it had at startup.
