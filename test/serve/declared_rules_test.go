@@ -13,6 +13,7 @@ import (
 )
 
 func TestAClearedTextIsAValue(t *testing.T) {
+	t.Parallel()
 	s := startWithDevices(t, 1)
 	defer s.stop()
 	hub := s.declarer(0, "hub")
@@ -27,6 +28,7 @@ func TestAClearedTextIsAValue(t *testing.T) {
 }
 
 func TestTheRuleForAllDetectorsNamesThoseItCannotRead(t *testing.T) {
+	t.Parallel()
 	const unread = `"p": "binary_sensor", "dev_cla": "smoke", "val_tpl": "{{ states('input.x') }}"`
 	s := startWithDevices(t, 1)
 	defer s.stop()
@@ -55,6 +57,7 @@ func (s *site) probeSays(name, want string) {
 }
 
 func TestAMatchSaysWhichThermometer(t *testing.T) {
+	t.Parallel()
 	s := startWithDevices(t, 1)
 	defer s.stop()
 	hub := s.declarer(0, "hub")
@@ -74,6 +77,7 @@ func TestAMatchSaysWhichThermometer(t *testing.T) {
 
 func TestLostValuesNeitherRaiseNorResolveAlerts(t *testing.T) {
 	need.Long(t)
+	t.Parallel()
 	const smoke = "Hall: Smoke is on, which means smoke"
 	s := startWithDevices(t, 1)
 	defer s.stop()

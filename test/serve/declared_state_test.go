@@ -59,6 +59,7 @@ func wetSensor(name string) map[string]string {
 }
 
 func TestImportedMessagesAreNoSignsOfLife(t *testing.T) {
+	t.Parallel()
 	s := startWithDevices(t, 1)
 	defer s.stop()
 	s.stop()
@@ -87,6 +88,7 @@ func TestImportedMessagesAreNoSignsOfLife(t *testing.T) {
 }
 
 func TestAnImportedDetectorJoinsItsClientWithoutAHistory(t *testing.T) {
+	t.Parallel()
 	s := startWithDevices(t, 1)
 	defer s.stop()
 	s.stop()
@@ -101,6 +103,7 @@ func TestAnImportedDetectorJoinsItsClientWithoutAHistory(t *testing.T) {
 }
 
 func TestTheOnlyDeviceOfAClientIsUnavailable(t *testing.T) {
+	t.Parallel()
 	s := startWithDevices(t, 1)
 	defer s.stop()
 	hub := s.declarer(0, "hub")
@@ -113,6 +116,7 @@ func TestTheOnlyDeviceOfAClientIsUnavailable(t *testing.T) {
 }
 
 func TestAvailabilityComesBeforeConnectivity(t *testing.T) {
+	t.Parallel()
 	s := startWithDevices(t, 1)
 	defer s.stop()
 	hub := s.declarer(0, "hub")
@@ -125,6 +129,7 @@ func TestAvailabilityComesBeforeConnectivity(t *testing.T) {
 }
 
 func TestValuesAfterALateWillShowThatAClientIsOnline(t *testing.T) {
+	t.Parallel()
 	s := startWithDevices(t, 1)
 	defer s.stop()
 	old := s.declarer(0, "hub")
@@ -142,6 +147,7 @@ func TestValuesAfterALateWillShowThatAClientIsOnline(t *testing.T) {
 }
 
 func TestAClientThatReportsValuesIsOnline(t *testing.T) {
+	t.Parallel()
 	s := startWithDevices(t, 1)
 	defer s.stop()
 	hub := s.declarer(0, "hub")
@@ -162,6 +168,7 @@ func TestAClientThatReportsValuesIsOnline(t *testing.T) {
 }
 
 func TestConnectivityCountsBesideTheAvailabilityOfAGateway(t *testing.T) {
+	t.Parallel()
 	const shared = `, "avty_t": "devices/hub/status"`
 	s := startWithDevices(t, 1)
 	defer s.stop()
@@ -176,6 +183,7 @@ func TestConnectivityCountsBesideTheAvailabilityOfAGateway(t *testing.T) {
 }
 
 func TestACommandLeavesAValueWithItsDeclarer(t *testing.T) {
+	t.Parallel()
 	s := startWithDevices(t, 1)
 	defer s.stop()
 	hub := s.declarer(0, "hub")

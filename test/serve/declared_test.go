@@ -94,6 +94,7 @@ func TestDeclaredDevices(t *testing.T) {
 }
 
 func TestTheLineOfADeclaredDevice(t *testing.T) {
+	t.Parallel()
 	s := startWithDevices(t, 1)
 	defer s.stop()
 	hub := s.declarer(0, "hub")
@@ -114,6 +115,7 @@ func TestTheLineOfADeclaredDevice(t *testing.T) {
 
 // The line reads the last thousand changes of a device, so its first outage is not known.
 func TestTheLineOfADeviceWithVeryManyChanges(t *testing.T) {
+	t.Parallel()
 	s := startWithDevices(t, 1)
 	defer s.stop()
 	hub := s.declarer(0, "hub")
@@ -162,6 +164,7 @@ func TestADeclarationBelongsToTheUserWhoHadItsClientThen(t *testing.T) {
 }
 
 func TestARuleSeesADeclaredValueAsThePageDoes(t *testing.T) {
+	t.Parallel()
 	s := startWithDevices(t, 1)
 	defer s.stop()
 	hub := s.declarer(0, "hub")
@@ -180,6 +183,7 @@ func TestARuleSeesADeclaredValueAsThePageDoes(t *testing.T) {
 }
 
 func TestTheFieldOfADeclaredValueIsItsPath(t *testing.T) {
+	t.Parallel()
 	s := startWithDevices(t, 1)
 	defer s.stop()
 	hub := s.declarer(0, "hub")

@@ -10,6 +10,7 @@ import (
 )
 
 func TestWhyDoesNotBlameAClientForAnotherOfItsUser(t *testing.T) {
+	t.Parallel()
 	s := startWithDevices(t, 1)
 	defer s.stop()
 	s.ctl("user-add", values{"user": "home", "password": "secret", "kind": "app"})
