@@ -20,6 +20,7 @@ import (
 	"github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/encryption"
 	"github.com/myelin-mqtt/myelin/test/need"
+	"github.com/myelin-mqtt/myelin/test/port"
 	"github.com/myelin-mqtt/myelin/test/program"
 	"github.com/myelin-mqtt/myelin/test/wait"
 )
@@ -39,7 +40,7 @@ type tutorial struct {
 func TestSteps(t *testing.T) {
 	need.Long(t)
 	t.Parallel()
-	address, err := freeAddress(22883)
+	address, err := port.Free()
 	if err != nil {
 		t.Fatal(err)
 	}

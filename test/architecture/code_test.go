@@ -400,7 +400,7 @@ func TestCitations(t *testing.T) {
 
 // TestExamplesUsePublicPackages checks that examples import only packages that other modules can import.
 func TestExamplesUsePublicPackages(t *testing.T) {
-	tools := []string{"test/need", "test/program", "test/wait"}
+	tools := []string{"test/need", "test/port", "test/program", "test/wait"}
 	for folder, files := range packages(t) {
 		for _, f := range slices.Concat(files.code, files.tests) {
 			if !strings.HasPrefix(folder, "examples") && !strings.HasPrefix(path.Base(f.name), "example") {

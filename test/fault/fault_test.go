@@ -14,6 +14,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/port"
 	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
@@ -28,17 +29,13 @@ type fixture struct {
 
 func listen(t *testing.T, plan Plan) *fixture {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := port.Listen(t)
 	p, err := Listen("tcp://"+ln.Addr().String(), plan)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
 		p.Close()
-		ln.Close()
 		for _, err := range p.Stats().Errors {
 			t.Errorf("proxy: %v", err)
 		}

@@ -1,13 +1,16 @@
 // Package port finds ports for tests that must know an address before anything listens on it. Where the test itself
-// opens the listener, port 0 is better.
+// opens the listener and keeps it open, port 0 is better.
 package port
 
 import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"runtime"
 	"syscall"
+	"testing"
 	"time"
 )
 
@@ -28,11 +31,37 @@ func Free() (addr string, err error) {
 	return "", fmt.Errorf("find a free port: %w", err)
 }
 
+// Listen listens on an address from Free. It is for a test that closes its listener, and then expects that nothing
+// answers there. With port 0, another test could get the same port meanwhile.
+func Listen(t testing.TB) net.Listener {
+	t.Helper()
+	addr, err := Free()
+	if err != nil {
+		t.Fatal(err)
+	}
+	l, err := net.Listen("tcp", addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = l.Close() })
+	return l
+}
+
+// Serve is like Listen, for an HTTP server.
+func Serve(t testing.TB, h http.Handler) *httptest.Server {
+	t.Helper()
+	s := &httptest.Server{Listener: Listen(t), Config: &http.Server{Handler: h}}
+	s.Start()
+	t.Cleanup(s.Close)
+	return s
+}
+
 // reserve returns an error if an address is in use or reserved.
 func reserve(addr string) error {
 	if runtime.GOOS == "linux" {
-		// An abstract socket is a lock between processes that leaves no file.
-		lock, err := net.Listen("unix", "@myelin-test-"+addr)
+		// An abstract socket is a lock between processes that leaves no file. web/test/program.js takes the same
+		// locks. The name has the maximum length, because some versions of Node.js fill up a shorter one.
+		lock, err := net.Listen("unix", fmt.Sprintf("%-108s", "@myelin-test-"+addr))
 		if err != nil {
 			return err
 		}

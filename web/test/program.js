@@ -15,19 +15,38 @@ export const patience = Number(process.env.PATIENCE ?? 120_000)
 /** @type {Set<number>} */
 const triedPorts = new Set()
 
-/** A port that nothing listens on. It is below those of outgoing connections, so that it stays free. */
+/**
+ * Returns a server that listens at an address, or undefined if the address is in use.
+ *
+ * @param {import('node:net').ListenOptions} address
+ */
+async function tryListen(address) {
+  const server = createServer().listen(address)
+  try {
+    await once(server, 'listening')
+    return server
+  } catch (error) {
+    if (/** @type {NodeJS.ErrnoException} */ (error).code === 'EADDRINUSE') return undefined
+    throw error
+  }
+}
+
+/**
+ * A port that nothing listens on. It is below those of outgoing connections, so that it stays free. On Linux it is
+ * reserved until this process ends, with the same lock as in the Go package test/port.
+ */
 export async function freePort() {
   for (;;) {
     const port = 10_000 + Math.floor(Math.random() * 22_000)
     if (triedPorts.has(port)) continue
     triedPorts.add(port)
-    const server = createServer().listen(port, '127.0.0.1')
-    try {
-      await once(server, 'listening')
-    } catch (error) {
-      if (/** @type {NodeJS.ErrnoException} */ (error).code === 'EADDRINUSE') continue
-      throw error
+    if (process.platform === 'linux') {
+      const lock = await tryListen({ path: `\0myelin-test-127.0.0.1:${port}`.padEnd(108) })
+      if (!lock) continue
+      lock.unref()
     }
+    const server = await tryListen({ host: '127.0.0.1', port })
+    if (!server) continue
     await once(server.close(), 'close')
     return port
   }

@@ -2,18 +2,18 @@ package sink
 
 import (
 	"net/http"
-	"net/http/httptest"
 	"testing"
+
+	"github.com/myelin-mqtt/myelin/test/port"
 )
 
 func TestReachPostsNothing(t *testing.T) {
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	server := port.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodOptions {
 			t.Errorf("the server gets %s %s", r.Method, r.URL)
 		}
 		w.WriteHeader(http.StatusNotImplemented)
 	}))
-	defer server.Close()
 	all, faults := read(t, "[{name: hook, topics: [a], http: {url: {env: URL}}}, {name: values, topics: [a], prometheus: {}}]")
 	must(t, faults.Err())
 	specs := Specs(all, func(string) string { return server.URL + "/hook" }, new(Values))

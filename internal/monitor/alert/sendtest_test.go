@@ -1,13 +1,13 @@
 package alert
 
 import (
-	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/base/secret"
+	"github.com/myelin-mqtt/myelin/test/port"
 )
 
 func TestSendTest(t *testing.T) {
@@ -32,8 +32,7 @@ func TestSendTest(t *testing.T) {
 		t.Errorf("the broker has %q, %v", retained(), err)
 	}
 	s := &alertmanagerServer{ends: map[string]time.Time{}}
-	web := httptest.NewServer(s)
-	defer web.Close()
+	web := port.Serve(t, s)
 	if err := SendTest(t.Context(), open(t, Alertmanager{URL: secret.Value{Text: web.URL}})); err != nil ||
 		s.firing(0) != "monitor warning" || s.firing(10*time.Minute) != "" {
 		t.Errorf("Alertmanager has %v, %v", s.ends, err)

@@ -5,28 +5,27 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"strconv"
 	"testing"
 
 	"github.com/myelin-mqtt/myelin/internal/access/certs"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 	"github.com/myelin-mqtt/myelin/test/need"
+	"github.com/myelin-mqtt/myelin/test/port"
 )
 
 // portWithoutIPv6 returns a port that is free for IPv4 only. A socket that accepts both families cannot be bound to it.
 func portWithoutIPv6(t *testing.T) string {
-	both, err := net.Listen("tcp", ":0")
+	free, err := port.Free()
 	if err != nil {
 		t.Fatal(err)
 	}
-	port := strconv.Itoa(both.Addr().(*net.TCPAddr).Port)
-	_ = both.Close()
-	six, err := net.Listen("tcp6", "[::1]:"+port)
+	_, number, _ := net.SplitHostPort(free)
+	six, err := net.Listen("tcp6", "[::1]:"+number)
 	if err != nil {
 		need.Lack(t, "no IPv6: ", err)
 	}
 	t.Cleanup(func() { _ = six.Close() })
-	return port
+	return number
 }
 
 func TestTheHTTPServerCanListenOnIPv4Only(t *testing.T) {

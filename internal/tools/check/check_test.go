@@ -15,6 +15,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/dial/raw"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/test/faulty"
+	"github.com/myelin-mqtt/myelin/test/port"
 	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
@@ -288,10 +289,7 @@ func TestNoServer(t *testing.T) {
 		"sends PINGREQ": {func(c net.Conn) { _, _ = c.Write([]byte{0xC0, 0}) }, "PINGREQ instead of CONNACK"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			ln, err := net.Listen("tcp", "127.0.0.1:0")
-			if err != nil {
-				t.Fatal(err)
-			}
+			ln := port.Listen(t)
 			var wg sync.WaitGroup
 			wg.Go(func() {
 				for {
