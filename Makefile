@@ -3,7 +3,7 @@
 
 GO       ?= go
 # The packages with the longest tests start first, so that no processor is idle at the end.
-PACKAGES ?= ./test/... ./broker ./cmd/... ./internal/cluster/... ./internal/server/... ./...
+PACKAGES ?= ./test/serve ./test/... ./broker ./cmd/... ./internal/cluster/... ./internal/server/... ./...
 
 # The dependency cockroachdb/swiss does not compile with Go 1.28 or later. Only then is another toolchain downloaded.
 GO_MINOR := $(shell $(GO) env GOVERSION 2>/dev/null | sed -n 's/.*go1\.\([0-9]*\).*/\1/p')
@@ -35,17 +35,20 @@ TEST = $(SHARED_GO) test -ldflags '-s -w' -toolexec 'env $(COMPILER_GC)' -vet=of
 # These suites test the whole program at length, or the tools of other targets. `make test` does not even compile them.
 LONG_SUITES = test/(bench|cluster|diskfull|homes|incidents|install|manual|neighbours|program|released|siege|stories|torture)
 
-# $(call run-tests,VARIABLES,PATTERN) tests the packages, except those in the folders that match the pattern.
+# $(call except,PATTERN) removes the packages in the folders that match the pattern from a list.
+except = $(if $1,| grep -vE '/$1(/|$$)')
+
+# $(call run-tests,VARIABLES,FILTERS,FLAGS) tests the packages that pass the filters.
 define run-tests
 @began=$$(date +%s); result=passed; \
 packages=$$($(GO) list -find -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' $(PACKAGES)) && \
-CGO_ENABLED=0 $1 $(TEST) -timeout 30m $$(echo "$$packages" $(if $2,| grep -vE '/$2(/|$$)')) || result=FAILED; \
+CGO_ENABLED=0 $1 $(TEST) -timeout 30m $3 $(TEST_FLAGS) $$(echo "$$packages" $2) || result=FAILED; \
 echo "The tests have $$result, in $$(($$(date +%s) - began)) seconds."; \
 [ $$result = passed ]
 endef
 
 .DEFAULT_GOAL := all
-.PHONY: all check build build-32 deb release release-check run home home-faults test test-long test-all test-machine test-million test-arm test-windows test-chart test-race test-kafka test-386 fuzz fmt fmt-check lint conformance interop interop-deps interop-zigbee2mqtt web-deps test-web load-web screenshots torture cluster-torture bridge-torture cells siege chaos stories homes bench bench-long bench-cluster bench-fleet bench-synced bench-client docs reference clean help
+.PHONY: all check build build-clockjump build-32 deb release release-check run home home-faults test test-long test-rest compile-race test-all test-machine test-million test-arm test-windows test-chart test-race test-kafka test-386 fuzz fmt fmt-check lint conformance interop interop-deps interop-zigbee2mqtt web-deps test-web load-web screenshots torture cluster-torture bridge-torture cells siege chaos stories homes bench bench-long bench-cluster bench-fleet bench-synced bench-client docs reference clean help
 
 ##@ Everyday work
 
@@ -57,14 +60,24 @@ check:
 	@CGO_ENABLED=0 $(SHARED_ENV) tools/check.sh
 
 ## run the unit tests and each feature once; skip the long suites
-## PACKAGES=./broker tests one package
+## PACKAGES=./broker tests one package; TEST_FLAGS=-v passes flags to go test
 test:
-	$(call run-tests,$(COMPILER_GC),$(if $(filter file,$(origin PACKAGES)),$(LONG_SUITES)))
+	$(call run-tests,$(COMPILER_GC),$(if $(filter file,$(origin PACKAGES)),$(call except,$(LONG_SUITES))))
 
 ## like test, with the long suites and all cases; fail if a program is missing
 ## EXCEPT=test/install skips a package
 test-long:
-	$(call run-tests,MYELINTEST_LONG=1,$(EXCEPT))
+	$(call run-tests,MYELINTEST_LONG=1,$(call except,$(EXCEPT)))
+
+# The first command of test-rest runs the long suites, and the tests that `make test` has recorded (see test/need). The
+# second gets all other packages. Go has cached their results, unless they depend on something that has changed.
+UNFINISHED = -E -e '/$(LONG_SUITES)(/|$$)' $(foreach package,$(shell cut -d' ' -f1 "$$MYELINTEST_LEFT_OUT" | sort -u),-e '^$(package)$$')
+
+## after test, run the rest of test-long; both need the same new file
+## in the environment variable MYELINTEST_LEFT_OUT
+test-rest:
+	$(call run-tests,MYELINTEST_LONG=1,$(call except,$(EXCEPT)) | grep $(UNFINISHED),-exec $(CURDIR)/tools/left-out.sh)
+	$(call run-tests,MYELINTEST_LONG=1,$(call except,$(EXCEPT)) | grep -v $(UNFINISHED))
 
 ## build the static binary bin/myelin
 build:
@@ -119,6 +132,10 @@ test-race: EXTRA_PACKAGES = 0
 test-race:
 	GORACE="atexit_sleep_ms=20 clear_shadow_mmap_threshold=67108864" $(TEST) -race -timeout 30m $$($(CONCURRENT))
 
+# compile-race fills the build cache for test-race, so that .ci/run can do this work while other tests wait.
+compile-race:
+	$(COMPILER_GC) $(SHARED_GO) list -race -test -export $$($(CONCURRENT)) >/dev/null
+
 ## run each fuzz target for a minute; FUZZTIME=10s is shorter
 fuzz:
 	tools/fuzz.sh
@@ -130,7 +147,7 @@ test-kafka:
 ##@ Protocol and interoperability
 
 PROGRAM = bin/myelin
-CONFORMANCE = MYELIN_BIN=$(CURDIR)/$(PROGRAM) $(STATIC_GO) test -tags conformance -count=1 -timeout 30m ./test/conformance
+CONFORMANCE = MYELIN_BIN=$(CURDIR)/$(PROGRAM) $(STATIC_GO) test -vet=off -tags conformance -count=1 -timeout 30m ./test/conformance
 CONFORMANCE_RUNS = conformance-default conformance-goroutine conformance-websocket conformance-memory
 .PHONY: $(CONFORMANCE_RUNS) conformance-386 conformance-cluster
 
@@ -188,16 +205,19 @@ screenshots: build
 
 ##@ Fault injection
 
+# This program obeys CLOCK_JUMPS. A build tag would compile nearly all packages again, while this only links them.
+build-clockjump:
+	$(BUILD) -ldflags '$(LDFLAGS) -X $(shell $(GO) list ./internal/base/clock).jumpsFrom=CLOCK_JUMPS' -o bin/myelin-clockjump ./cmd/myelin
+	grep -q CLOCK_JUMPS bin/myelin-clockjump # the linker ignores -X for a variable that does not exist
+
 ## kill the broker 100 times under load, and account for every message
 ## TORTURE="-kills 5" is shorter; other modes are -users and -mosquitto
-torture: build
-	$(BUILD) -tags clockjump -o bin/myelin-clockjump ./cmd/myelin
+torture: build build-clockjump
 	$(STATIC_GO) run ./test/torture $(TORTURE)
 
 ## inject faults into a cluster, and account for every message
 ## CLUSTER=-short, "-nodes 5 -duration 2h" or "-previous TAG"
-cluster-torture: build
-	$(BUILD) -tags clockjump -o bin/myelin-clockjump ./cmd/myelin
+cluster-torture: build build-clockjump
 	$(STATIC_GO) run ./test/cluster $(CLUSTER)
 
 ## kill brokers and cut links 100 times in each of six bridge topologies

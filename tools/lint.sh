@@ -36,7 +36,6 @@ check here "$go" vet ./...
 # The tests and checks that are built only with a tag.
 check here "$go" vet -tags conformance,machine,platforms ./test/...
 check here "$go" vet -tags poison ./internal/core/transport
-check here "$go" vet -tags clockjump ./internal/base/clock
 check here env GOOS=linux GOARCH=amd64 "$go" vet -tags warp ./test/homes/warp
 # The code must also build for other systems. Vetting only the build tags is a cheap way to check all types. The full vet is
 # only needed for packages with system-specific files.

@@ -79,7 +79,7 @@ type options struct {
 func parse(args []string) (o options, err error) {
 	f := flag.NewFlagSet("cluster", flag.ExitOnError)
 	f.StringVar(&o.program, "program", filepath.Join("bin", "myelin"), "`path` of the broker")
-	f.StringVar(&o.clockjump, "clockjump", "", "`path` of the broker built with -tags clockjump (default PROGRAM-clockjump)")
+	f.StringVar(&o.clockjump, "clockjump", "", "`path` of the broker from make build-clockjump (default PROGRAM-clockjump)")
 	f.StringVar(&o.previous, "previous", previousRevision, "git `revision` or tag from which the upgrade starts")
 	f.StringVar(&o.previousProgram, "previous-program", "", "`path` of the broker from which the upgrade starts, instead of -previous")
 	f.StringVar(&o.dir, "dir", "bin", "`directory` in which a new one is made for data and logs")
