@@ -3,7 +3,6 @@ package storetest
 import (
 	"context"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 // Limits are the limits of the queues, see session.Limits.
@@ -74,7 +74,7 @@ func Run(t *testing.T, open func(t testing.TB, l Limits) store.Engine) {
 		t.Run(c.name, func(t *testing.T) { c.test(newKit(t, open(t, c.limits))) })
 	}
 	seeds := uint64(8)
-	if os.Getenv("MYELINTEST_LONG") == "" { // each seed opens five engines
+	if !need.All() { // each seed opens five engines
 		seeds = 2
 	}
 	for _, l := range []Limits{{}, {Messages: 4}, {Bytes: 60}, {Messages: 4, Policy: DropNew}, {Messages: 4, Policy: Refuse}} {
