@@ -28,8 +28,8 @@ func (t *Table[E, P]) EndReport(name string, d P, why probe.Reason, words string
 // Ended returns the ends that are not acknowledged yet, oldest first. The table is locked.
 func (t *Table[E, P]) Ended() []probe.Match { return slices.Clone(t.ended) }
 
-// endAll returns Ended, and an end for each report that still stands. It does not change the table.
-func (t *Table[E, P]) endAll() []probe.Match {
+// FinalEnds implements Tracker.
+func (t *Table[E, P]) FinalEnds() []probe.Match {
 	t.Lock()
 	defer t.Unlock()
 	ended := t.Ended()

@@ -243,7 +243,7 @@ func (t *Table[E, P]) TakeDevices(before Tracker) {
 	before.JudgeWaiting()
 	same, isSame := before.(interface{ table() *Table[E, P] })
 	if !isSame || same.table().kind() != t.kind() {
-		ended := before.endAll()
+		ended := before.FinalEnds()
 		t.Lock()
 		defer t.Unlock()
 		t.ended = ended

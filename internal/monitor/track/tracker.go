@@ -34,7 +34,8 @@ type Tracker interface {
 	// TakeDevices copies the known devices from the probe that this one replaces. If the two are of different kinds, it
 	// only ends what the old one has reported.
 	TakeDevices(before Tracker)
-	endAll() []probe.Match
+	// FinalEnds returns the unacknowledged ends, and one for each report that still stands. It changes nothing.
+	FinalEnds() []probe.Match
 
 	// ReadDevices loads a file. Call it before the first run. After an error it keeps the devices read so far.
 	ReadDevices(io.Reader) error
