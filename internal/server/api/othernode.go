@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"reflect"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -166,6 +167,26 @@ func (s *Server) AskNode(ctx context.Context, node, path string, wait time.Durat
 		return err
 	}
 	return json.Unmarshal(got.body.Bytes(), answer)
+}
+
+// AskNodes calls AskNode for several nodes at once. It returns the answers in the order of the nodes, and the nodes
+// that have given none.
+func AskNodes[T any](ctx context.Context, s *Server, nodes []string, path string, wait time.Duration) (answers []T, silent []string) {
+	all := make([]T, len(nodes))
+	failures := make([]error, len(nodes))
+	var asking sync.WaitGroup
+	for i, node := range nodes {
+		asking.Go(func() { failures[i] = s.AskNode(ctx, node, path, wait, &all[i]) })
+	}
+	asking.Wait()
+	for i, node := range nodes {
+		if failures[i] == nil {
+			answers = append(answers, all[i])
+		} else {
+			silent = append(silent, node)
+		}
+	}
+	return answers, silent
 }
 
 // serveNode answers a request that another node has relayed.

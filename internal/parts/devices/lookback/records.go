@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/url"
-	"sync"
+	"slices"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
@@ -69,21 +69,8 @@ func (r *Records) RouteForNodes(s *api.Server) {
 func (r *Records) Failures(ctx context.Context, s *api.Server, nodes []string, q journal.Query) (all []journal.Found, silent []string) {
 	text, _ := json.Marshal(q) // its times were parsed from RFC 3339
 	path := journalPath + "?" + url.Values{"query": {string(text)}}.Encode()
-	answers := make([][]journal.Found, len(nodes))
-	failures := make([]error, len(nodes))
-	var asking sync.WaitGroup
-	for i, node := range nodes {
-		asking.Go(func() { failures[i] = s.AskNode(ctx, node, path, nodeWait, &answers[i]) })
-	}
-	all = r.Journal.Find(q)
-	asking.Wait()
-	for i, node := range nodes {
-		all = append(all, answers[i]...)
-		if failures[i] != nil {
-			silent = append(silent, node)
-		}
-	}
-	return q.Newest(all), silent
+	answers, silent := api.AskNodes[[]journal.Found](ctx, s, nodes, path, nodeWait)
+	return q.Newest(append(r.Journal.Find(q), slices.Concat(answers...)...)), silent
 }
 
 // directory implements journal.Directory. It also works when the broker has stopped.
