@@ -100,6 +100,11 @@ func (e *entry) ensureDetails() *details {
 	return e.details
 }
 
+func (e *entry) addFinding(f judge.Finding) {
+	x := e.ensureDetails()
+	x.findings = append(x.findings, f)
+}
+
 func (e *entry) children() []int32 {
 	if e.details == nil {
 		return nil
@@ -171,6 +176,16 @@ func (r *roster) add(e entry) int32 {
 	return int32(len(r.all) - 1)
 }
 
+// ensureOther returns the index of the device without a connection that has the id of e. It adds e if there is none.
+func (r *roster) ensureOther(e entry) int32 {
+	i, exists := r.others[e.id()]
+	if !exists {
+		i = r.add(e)
+		r.others[e.id()] = i
+	}
+	return i
+}
+
 func (r *roster) adopt(parent, child int32) {
 	x := r.all[parent].ensureDetails()
 	x.children = append(x.children, child)
@@ -213,6 +228,15 @@ func (r *roster) find(text string, admin bool) (found *entry) {
 	}
 	return found
 }
+
+// withID returns the index of the device that has an id, or -1.
+func (r *roster) withID(id string) int32 {
+	kind, name, _ := strings.Cut(id, ":")
+	return r.lookUp(kind, name)
+}
+
+// findClient is like client, but needs no map, so it can be used on a finished roster.
+func (r *roster) findClient(id string) int32 { return r.lookUp("client", id) }
 
 func (r *roster) lookUp(kind, name string) int32 {
 	if i, ok := r.others[kind+":"+name]; ok {

@@ -33,8 +33,7 @@ func (a *API) addAlarms(r *roster, values declared.Values) {
 		if v.Detected() == reading.Water {
 			v.Text = v.Meaning()
 		}
-		x := r.all[i].ensureDetails()
-		x.findings = append(x.findings, judge.Finding{
+		r.all[i].addFinding(judge.Finding{
 			Trouble: judge.HasAlarm, Hazard: v.Hazard(), Detected: v.Detected(), Value: v.Label() + " is " + v.Text, Topic: v.Topic,
 			Count: 1, Since: v.AlarmSince, Last: v.At,
 		})
@@ -101,10 +100,5 @@ func (r *roster) deviceOfValue(topic string, from current.Sender) int32 {
 	}
 	e := entry{name: topic, source: fromProbe, details: &details{topic: topic}}
 	e.setStatus(probeStatus(probeEvidence{state: track.DeviceHeard}))
-	i, known := r.others[e.id()]
-	if !known {
-		i = r.add(e)
-		r.others[e.id()] = i
-	}
-	return i
+	return r.ensureOther(e)
 }

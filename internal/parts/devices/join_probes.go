@@ -116,11 +116,7 @@ func (r *roster) watched(by *watcher, name string) *entry {
 	}
 	e := entry{name: name, source: fromProbe}
 	e.setStatus(probeStatus(probeEvidence{}))
-	i, has := r.others[e.id()]
-	if !has {
-		i = r.add(e)
-		r.others[e.id()] = i
-	}
+	i := r.ensureOther(e)
 	return &r.all[i]
 }
 

@@ -28,8 +28,7 @@ func (r *roster) addRefusals(refusals []judge.Finding, clients map[string]int32)
 			r.strangers = append(r.strangers, f)
 			continue
 		}
-		x := r.all[i].ensureDetails()
-		x.findings = append(x.findings, f)
+		r.all[i].addFinding(f)
 	}
 }
 

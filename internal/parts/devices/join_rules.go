@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
@@ -52,10 +51,10 @@ func (a *API) addMatches(ctx context.Context, r *roster, b *broker.Broker) {
 		r.matches += len(rule.Matches)
 		for _, x := range rule.Matches {
 			i := r.declaredAt(x.Quantity().Field)
-			switch kind, name, _ := strings.Cut(rule.DeviceID, ":"); {
+			switch {
 			case i >= 0:
 			case rule.DeviceID != "":
-				i = r.lookUp(kind, name)
+				i = r.withID(rule.DeviceID)
 			default:
 				i = a.deviceAt(r, x.Device, x.Topic, senders[x.Topic], r.client)
 			}
@@ -168,7 +167,7 @@ func (a *API) identify(ctx context.Context, s *api.Server, m *probe.Match) (id, 
 		if a.lacksSender(r, m) {
 			from = new(senderCache).find(ctx, s.Broker(), a.recorded(), map[heardName]string{{}: m.Topic})[m.Topic]
 		}
-		i = a.deviceAt(r, m.Device, m.Topic, from, func(id string) int32 { return r.lookUp("client", id) })
+		i = a.deviceAt(r, m.Device, m.Topic, from, r.findClient)
 	}
 	if i < 0 {
 		return "", ""
@@ -181,8 +180,7 @@ func (r *roster) namedBy(m *probe.Match) int32 {
 	if i := r.declaredAt(m.Quantity().Field); i >= 0 || m.DeviceID == "" {
 		return i
 	}
-	kind, name, _ := strings.Cut(m.DeviceID, ":")
-	return r.lookUp(kind, name)
+	return r.withID(m.DeviceID)
 }
 
 func (e *entry) matches() []DeviceMatch {

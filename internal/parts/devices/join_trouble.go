@@ -63,18 +63,13 @@ func (a *API) addReports(r *roster, s *api.Server, reports []nodeReport, period 
 			r.findings = append(r.findings, f)
 		case f.Trouble == judge.IsRefused:
 			refusals = append(refusals, f)
-		case f.Connected || !a.isOfRemovedUser(&f):
+		case f.Connected || !a.values.WasUserRemoved(f.User):
 			wanted[f.ClientID] = r.addFinding(f, wanted[f.ClientID])
 		}
 	}
 	r.addRefusals(refusals, wanted)
 	r.endFailedHandshakes(privileged.Of(s.Broker()).LastClientWith)
 	slices.SortStableFunc(r.strangers, func(a, b judge.Finding) int { return b.Last.Compare(a.Last) })
-}
-
-// isOfRemovedUser reports whether a finding is about a stored user that no longer exists.
-func (a *API) isOfRemovedUser(f *judge.Finding) bool {
-	return a.table != nil && a.table.User(f.User) == nil && a.table.Removal(f.User) != nil
 }
 
 // addBreaks notes how the device's last connection ended, if it broke. breaks has the latest first.
@@ -97,7 +92,6 @@ func (r *roster) addFinding(f judge.Finding, client int32) int32 {
 		e.setStatus(clientStatus(clientEvidence{since: f.Last.Unix()}))
 		device = r.add(e)
 	}
-	x := r.all[device].ensureDetails()
-	x.findings = append(x.findings, f)
+	r.all[device].addFinding(f)
 	return device
 }

@@ -390,7 +390,7 @@ func (p *removalPlan) isOtherDevice(b *broker.Broker, client string) bool {
 		return false
 	}
 	from := current.Sender{Client: client, User: privileged.Of(b).UserOf(client)}
-	i := p.listedSender("", from, func(id string) int32 { return p.lookUp("client", id) })
+	i := p.listedSender("", from, p.findClient)
 	return i >= 0 && !p.has(i) && &p.all[i] != p.gatewayOf(p.device)
 }
 

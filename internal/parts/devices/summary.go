@@ -3,6 +3,7 @@ package devices
 import (
 	"cmp"
 	"fmt"
+	"hash/fnv"
 	"maps"
 	"slices"
 	"strings"
@@ -240,9 +241,7 @@ func (r *roster) sample(some []int32, admin bool) (all []map[string][]string) {
 
 // hashOf returns the FNV-1a hash of name without its lowest 8 bits, which depend too directly on the last character.
 func hashOf(name []byte) uint32 {
-	h := uint32(2166136261)
-	for i := range len(name) {
-		h = (h ^ uint32(name[i])) * 16777619
-	}
-	return h >> 8
+	h := fnv.New32a()
+	h.Write(name)
+	return h.Sum32() >> 8
 }

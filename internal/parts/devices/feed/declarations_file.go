@@ -98,7 +98,7 @@ func (d *declarations) readHistory(ctx context.Context, from int64) error {
 
 // hearRecorded takes a declaration from the history. It reports an error unless this process has done so before.
 func (d *declarations) hearRecorded(m current.Message, then *logins) {
-	if user, _ := then.userOf(m.Client); d.feed.wasUserRemoved(user) {
+	if user, _ := then.userOf(m.Client); d.feed.WasUserRemoved(user) {
 		d.skipUntil(m.Millis) // the removal of a user removes its declarations
 		return
 	}

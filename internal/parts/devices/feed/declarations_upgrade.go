@@ -45,5 +45,5 @@ func (d *declarations) recoverForgotten(before time.Time) {
 
 // namesRemovedUser reports whether a level of an entity's topic is the name of a removed user.
 func (d *declarations) namesRemovedUser(e *declared.Entity) bool {
-	return slices.ContainsFunc(strings.Split(e.Topic, "/"), d.feed.wasUserRemoved)
+	return slices.ContainsFunc(strings.Split(e.Topic, "/"), d.feed.WasUserRemoved)
 }

@@ -43,8 +43,8 @@ func (f *Feed) IsRemoved(s current.Sender) bool {
 	return s.UserID != 0 && f.o.Users != nil && f.o.Users.User(s.User) == nil
 }
 
-// wasUserRemoved reports whether a stored user with this name has existed, and does not exist now.
-func (f *Feed) wasUserRemoved(name string) bool {
+// WasUserRemoved reports whether a stored user with this name has existed, and does not exist now.
+func (f *Feed) WasUserRemoved(name string) bool {
 	return f.o.Users != nil && f.o.Users.User(name) == nil && f.o.Users.Removal(name) != nil
 }
 
