@@ -3,7 +3,6 @@ package broker
 import (
 	"cmp"
 	"context"
-	"strings"
 
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
@@ -60,8 +59,8 @@ func (s *session) storedQuota(o *Options) sess.Quota {
 func (b *Broker) offlineClient(clientID, owner string, last *store.Connection) *Client {
 	who := b.storedClient(clientID, last)
 	who.Username = cmp.Or(who.Username, owner)
-	if roles, ok := strings.CutPrefix(last.Grant, roleSeparator); ok {
-		who.Grant = grantedRoles(strings.Split(roles, roleSeparator))
+	if _, roles := last.GrantAndRoles(); roles != nil {
+		who.Grant = grantedRoles(roles)
 	}
 	return who
 }
@@ -70,18 +69,8 @@ func (b *Broker) offlineClient(clientID, owner string, last *store.Connection) *
 // grant that it does not need or cannot keep.
 type grantedRoles []string
 
-// roleSeparator precedes each of the grantedRoles in store.Connection.Grant.
-const roleSeparator = "\x00"
-
 // Roles is called by rolesOf.
 func (r grantedRoles) Roles() []string { return r }
-
-func (r grantedRoles) format() string {
-	if len(r) == 0 {
-		return ""
-	}
-	return roleSeparator + strings.Join(r, roleSeparator)
-}
 
 // offlineQuota returns the quota that the options give to a stored session. For the arguments, see offlineClient.
 func (b *Broker) offlineQuota(clientID, owner string, last *store.Connection) sess.Quota {

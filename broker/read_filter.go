@@ -3,7 +3,6 @@ package broker
 import (
 	"hash/maphash"
 	"slices"
-	"strings"
 
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
@@ -234,7 +233,7 @@ func (c *conn) storedConnection(w *worker) store.Connection {
 		x.Grant = k.FormatGrant(who.Grant)
 	}
 	if x.Grant == "" {
-		x.Grant = grantedRoles(rolesOf(who.Grant)).format()
+		x.Roles = store.RolesOf(rolesOf(who.Grant))
 	}
 	return x
 }
@@ -253,8 +252,9 @@ func (b *Broker) storedClient(clientID string, x *store.Connection) *Client {
 		ID: clientID, Username: x.Username, FromCertificate: x.FromCertificate,
 		Address: x.Address, Listener: x.Listener, Version: x.Version,
 	}
-	if k, ok := b.options().readFilter.(GrantKeeper); ok && x.Grant != "" && !strings.HasPrefix(x.Grant, roleSeparator) {
-		who.Grant = k.ParseGrant(x.Grant)
+	grant, _ := x.GrantAndRoles()
+	if k, ok := b.options().readFilter.(GrantKeeper); ok && grant != "" {
+		who.Grant = k.ParseGrant(grant)
 	}
 	if who.Grant == nil && x.Granted {
 		who.Grant = UnknownGrant{}

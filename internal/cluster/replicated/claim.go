@@ -70,6 +70,7 @@ func (e *Engine) Claim(r store.ClaimRequest, s store.Sink) {
 }
 
 func (c *claim) propose(mode claimMode) {
+	c.e.adaptToFormat(&c.request.Connection)
 	c.e.propose(record{kind: kindClaim, claim: &c.request, mode: mode, serial: c.seen, replaces: c.replaces}, c, 0)
 }
 

@@ -23,7 +23,7 @@ const (
 	format11 = 11 // an outage pauses the grace period, and properties count as retained bytes
 	format13 = 13 // large records in parts, and the password hashes of EMQX
 	format14 = 14 // quotas, withdrawals, removed devices, and byte counts in presence messages
-	format15 = 15 // tracked messages, one copy for each subscription identifier, and a margin for retained updates
+	format15 = 15 // tracked messages, one copy for each subscription identifier, a retained margin, and a field for roles
 
 	// format is the newest format.
 	format = format15
@@ -168,6 +168,13 @@ func (st *state) hasRetainedMargin() bool { return st.format >= format15 }
 
 // tracksMessages reports whether the state has a ledger of tracked messages. See state_outcomes.go.
 func (st *state) tracksMessages() bool { return st.format >= format15 }
+
+// adaptToFormat changes a connection so that all nodes can read its record.
+func (e *Engine) adaptToFormat(c *store.Connection) {
+	if !e.writes(format15) {
+		c.MoveRolesIntoGrant()
+	}
+}
 
 // What only older formats do.
 

@@ -183,6 +183,7 @@ func (h *handle) Detach(expiry uint32, armed bool, c store.Completer, tok uint64
 }
 
 func (h *handle) Identify(c store.Connection) {
+	h.e.adaptToFormat(&c)
 	h.propose(record{kind: kindIdentify, connection: c}, nil, 0)
 }
 

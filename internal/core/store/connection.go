@@ -14,6 +14,7 @@ type Connection struct {
 	FromCertificate             bool   // the user name is from the client's certificate
 	Granted                     bool   // its credentials contained permissions
 	Grant                       string // the permissions from the credentials, if they can be stored
+	Roles                       Roles  // from the credentials, if Grant is empty; read both with GrantAndRoles
 	UserID                      string // distinguishes users with the same name, see broker.UserKeeper
 	MaxQueued                   int64  // above 0 for a forward: the limit of its queue in bytes
 	// Notes are the persistent state of a forward's worker. In a cluster, a Claim does not replace them.
@@ -23,8 +24,8 @@ type Connection struct {
 // ClientKeeper is implemented by the Engine of a single broker. It remembers who last connected to each session.
 type ClientKeeper interface {
 	// LastClient returns the last ClaimRequest.User and the last Connection of a session. The Connection is zero if it
-	// is not known, and only its user name, listener and grant are certain to be kept. LastClient may read from the
-	// disk. ok is false if that read fails or the session does not exist.
+	// is not known, and only its user name, listener, grant and roles are certain to be kept. LastClient may read from
+	// the disk. ok is false if that read fails or the session does not exist.
 	LastClient(clientID string) (owner string, last Connection, ok bool)
 }
 
@@ -32,8 +33,9 @@ type ClientKeeper interface {
 const (
 	connectionCertificate = 1 << iota
 	connectionGranted
-	connectionUserID  // UserID follows the other strings
+	connectionUserID  // UserID follows Grant
 	connectionForward // MaxQueued follows the strings, and the remaining bytes are the Notes
+	connectionRoles   // Roles is the last of the strings
 )
 
 // Append appends the encoding of c to b.
@@ -47,6 +49,9 @@ func (c *Connection) Append(b []byte) []byte {
 	}
 	if c.UserID != "" {
 		bits |= connectionUserID
+	}
+	if c.Roles != "" {
+		bits |= connectionRoles
 	}
 	if c.MaxQueued > 0 {
 		bits |= connectionForward
@@ -62,9 +67,12 @@ func (c *Connection) Append(b []byte) []byte {
 }
 
 func (c *Connection) texts(bits byte) []*string {
-	all := []*string{&c.Username, &c.Address, &c.Listener, &c.Grant, &c.UserID}
-	if bits&connectionUserID == 0 {
-		return all[:len(all)-1]
+	all := append(make([]*string, 0, 6), &c.Username, &c.Address, &c.Listener, &c.Grant)
+	if bits&connectionUserID != 0 {
+		all = append(all, &c.UserID)
+	}
+	if bits&connectionRoles != 0 {
+		all = append(all, (*string)(&c.Roles))
 	}
 	return all
 }

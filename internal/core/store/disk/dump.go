@@ -49,6 +49,7 @@ type ConnectionLine struct {
 	FromCertificate bool           `json:"from_certificate,omitempty"`
 	Granted         bool           `json:"granted,omitempty"`
 	Grant           string         `json:"grant,omitempty"`
+	Roles           store.Roles    `json:"roles,omitempty"`
 	UserID          string         `json:"user_id,omitempty"`
 	MaxQueued       int64          `json:"max_queued,omitempty"`
 	Notes           string         `json:"notes,omitempty"`
