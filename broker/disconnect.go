@@ -58,6 +58,7 @@ func (c *conn) detach(w *worker, err error, waiter store.Completer) bool {
 	s := c.s
 	if c.changesSubscriptions() { // the results will not reach the memory
 		s.marks.Or(markUnsettled)
+		c.finishUnsubscribes(w)
 	}
 	locked := w.lock(s)
 	s.io = nil

@@ -100,6 +100,33 @@ func TestASubscriptionAfterAnUnansweredUnsubscribeIsStored(t *testing.T) {
 	})
 }
 
+func TestAnUnansweredUnsubscribeEndsTheSubscription(t *testing.T) {
+	t.Parallel()
+	eachSite(t, []int{1}, func(t *testing.T, x *site) {
+		var slow atomic.Bool
+		x.disks[0] = onLogSync(x.disks[0], func() {
+			if slow.Swap(false) {
+				time.Sleep(10 * time.Millisecond)
+			}
+		})
+		x.start()
+		lamp := x.connect(0, durable("lamp"))
+		lamp.subscribe("ends", 1)
+		lamp.subscribe("returns", 1)
+		slow.Store(true)
+		lamp.send(&packet.Unsubscribe{ID: 2, Filters: []string{"ends", "returns"}})
+		lamp.send(&packet.Subscribe{ID: 3, Filters: []packet.Subscription{{Filter: "returns", Options: 1}}})
+		lamp.send(&packet.Disconnect{})
+		time.Sleep(time.Second)
+		app := x.connect(0, forget("app"))
+		app.publishAcked(pub(packet.Message{Topic: "ends", QoS: 1}, 1))
+		app.publishAcked(pub(packet.Message{Topic: "returns", QoS: 1}, 2))
+		if got := expect[*packet.Publish](x.connect(0, durable("lamp"))).Topic(); string(got) != "returns" {
+			t.Errorf("the first message has the topic %s, want returns", got)
+		}
+	})
+}
+
 func TestARetainedStateIsOnTheDiskWithinFiveSeconds(t *testing.T) {
 	t.Parallel()
 	eachSite(t, []int{1}, func(t *testing.T, x *site) {

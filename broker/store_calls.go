@@ -27,6 +27,9 @@ type storeCalls struct {
 	suspensionsWait bool      // see continueSuspensions
 	takeover        *takeover // nil without flagEvicted
 	storeWaits      uint8     // see waitsForCommit
+
+	// leaving has the filters of the client's unanswered UNSUBSCRIBEs, except those that it has subscribed to again.
+	leaving map[string]bool
 }
 
 type storeResult struct {
