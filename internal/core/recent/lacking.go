@@ -27,6 +27,8 @@ type Attempt struct {
 	Retain bool
 }
 
+// attemptsPerClient limits the denied topics, and the refused filters, that are remembered of a client, which may try
+// any number of them. A finding about denied messages clears early once the ACL allows all that are remembered.
 const attemptsPerClient = 8
 
 // withAttempt puts x first in a list of different attempts, in place. A full list loses its last entry.

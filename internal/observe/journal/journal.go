@@ -55,7 +55,7 @@ func Start(o Options) (_ *Journal, stop func()) {
 }
 
 func newJournal(o Options) *Journal {
-	const strangersPart = 64
+	const strangersPart = 64 // unknown clients have a small table of their own, so that they displace no known one
 	j := &Journal{o: o, known: newTable(o.Memory), strangers: newTable(o.Memory / strangersPart)}
 	j.inbox.limit = o.Memory / 2
 	j.inbox.crowded = make(chan struct{}, 1)

@@ -273,6 +273,9 @@ type joined struct {
 // These constants control how long a large roster, one with at least smallRoster devices, is cached. The cache time is
 // the roster's build time multiplied by rosterReuseFactor, and at most lifeOfRoster. That limits the broker's load,
 // however many web pages are open. After a change of the alarms, the factor is alarmReuseFactor.
+//
+// smallRoster also limits which unwatched detectors are named: in a large roster, detectorTopics skips the scan of all
+// values, and finds only those that zigbee2mqtt or a discovery message describes.
 const (
 	smallRoster       = 2000
 	rosterReuseFactor = 50

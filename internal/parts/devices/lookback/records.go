@@ -33,6 +33,8 @@ type Records struct {
 }
 
 const (
+	// journalMemory bounds the activity of all devices, because clients decide how many failures there are. A small
+	// machine uses less.
 	journalMemory = 16 << 20
 	journalPath   = "/devices/journal"
 	nodeWait      = 2 * time.Second
