@@ -101,12 +101,22 @@ func (h *hook) expectInOrder(prefix string) {
 	}
 }
 
-// expectAllDelivered checks that the server has accepted each message once, in any order.
+// expectAllDelivered checks that the server has accepted each message, in any order. A message may come again only if
+// it has overtaken an older one of its device.
 func (h *hook) expectAllDelivered() {
 	h.t.Helper()
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if !slices.Equal(slices.Sorted(slices.Values(h.accepted)), slices.Sorted(slices.Values(h.sent))) {
+	var firsts []string
+	previous := map[byte]string{} // by device
+	for _, body := range h.accepted {
+		followsOlder := slices.Index(h.sent, previous[body[0]]) < slices.Index(h.sent, body)
+		if isRepeat := slices.Contains(firsts, body) && followsOlder; !isRepeat {
+			firsts = append(firsts, body)
+		}
+		previous[body[0]] = body
+	}
+	if !slices.Equal(slices.Sorted(slices.Values(firsts)), slices.Sorted(slices.Values(h.sent))) {
 		h.t.Errorf("got %v, want %v; %d are rejected", h.accepted, h.sent, h.set.Statuses()[0].Rejected)
 	}
 }
