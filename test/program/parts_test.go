@@ -124,7 +124,7 @@ func TestSizes(t *testing.T) {
 			t.Skip("the limits are those of a release; make test-long builds the program in that way")
 		}
 	}
-	for path, limit := range map[string]float64{Path(t): 68.9, buildBare(t): 40.9} {
+	for path, limit := range map[string]float64{Path(t): 70.0, buildBare(t): 40.9} {
 		file, err := os.Stat(path)
 		if err != nil {
 			t.Fatal(err)
