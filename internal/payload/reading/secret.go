@@ -51,7 +51,7 @@ func MaskSecrets(topic string, payload []byte) []byte {
 
 func maskFields(topic string, payload []byte) []byte {
 	hasEnding := func(ending []byte) bool { return bytes.Contains(payload, ending) }
-	if !slices.ContainsFunc(keyEndings, hasEnding) || !startsAsJSON(payload) {
+	if !startsAsJSON(payload) || !slices.ContainsFunc(keyEndings, hasEnding) {
 		return payload
 	}
 	var masked []byte
