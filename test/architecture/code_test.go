@@ -132,6 +132,8 @@ func TestDurationsCountElapsedTime(t *testing.T) {
 
 // globalState lists the files that may have a mutable package variable, each with its reason.
 var globalState = map[string]string{
+	"internal/base/resolve/multicast.go": "every machine on the network receives an mDNS query, so all clients of " +
+		"the process share one",
 	"internal/cluster/mesh/timers.go": "NATS keeps its election timers in variables of its package",
 	"internal/core/transport/sys_linux_race.go": "descriptors belong to the process, and so does the check of " +
 		"who owns each; built for tests only",

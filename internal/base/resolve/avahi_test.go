@@ -85,7 +85,7 @@ func TestEitherQueryMayAnswer(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			begin := time.Now()
-			ip, err := firstAnswer(t.Context(), "hub.local", c.own, c.avahi)
+			ip, err := firstAnswer("hub.local", c.own, c.avahi)
 			if got := fmt.Sprintf("%v %v after %v", ip, err, time.Since(begin)); got != c.want {
 				t.Errorf("%s: got %s, want %s", name, got, c.want)
 			}

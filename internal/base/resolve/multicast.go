@@ -2,12 +2,11 @@ package resolve
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"maps"
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -20,74 +19,30 @@ const (
 	keepResult   = 2 * time.Second
 )
 
+var multicast = sharedQueries{query: func(name string) (netip.Addr, error) { return firstAnswer(name, queryMulticast, avahiSocket.query) }}
+
 // sharedQueries lets all callers who need a name share one query and its result. A storm of logins would otherwise
 // flood the network, since every machine receives each query.
 type sharedQueries struct {
-	query queryFunc
-
-	mu     sync.Mutex
-	byName map[string]*lookup // running or recent
+	query  func(name string) (netip.Addr, error)
+	byName sync.Map // of *lookup
 }
 
-// lookup is a query for a name. Its result may be read once done is closed.
-type lookup struct {
-	done    chan struct{}
-	ip      netip.Addr
-	err     error
-	expires time.Time // zero while it runs; guarded by sharedQueries.mu
-}
-
-// ask returns the result of the running or recent query for a name, or else runs one. If the caller who runs a query
-// gives up, one of those who wait for it runs the next.
-func (s *sharedQueries) ask(ctx context.Context, name string) (netip.Addr, error) {
-	for ctx.Err() == nil {
-		l, isNew := s.join(name)
-		if isNew {
-			s.run(ctx, name, l)
-		}
-		select {
-		case <-ctx.Done():
-		case <-l.done:
-			if !errors.Is(l.err, errAbandoned) {
-				return l.ip, l.err
-			}
-		}
+// start returns the running or recent query for host, or starts one.
+func (s *sharedQueries) start(host string) *lookup {
+	name := strings.ToLower(strings.TrimSuffix(host, "."))
+	l := &lookup{done: make(chan struct{})}
+	if other, exists := s.byName.LoadOrStore(name, l); exists {
+		return other.(*lookup)
 	}
-	return netip.Addr{}, ErrNoAnswer
-}
-
-var errAbandoned = errors.New("the query was abandoned")
-
-// join returns the lookup for a name. If it is new, the caller must run it.
-func (s *sharedQueries) join(name string) (_ *lookup, isNew bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	maps.DeleteFunc(s.byName, func(_ string, l *lookup) bool { return !l.expires.IsZero() && time.Now().After(l.expires) })
-	if l := s.byName[name]; l != nil {
-		return l, false
-	}
-	if s.byName == nil {
-		s.byName = map[string]*lookup{}
-	}
-	s.byName[name] = &lookup{done: make(chan struct{})}
-	return s.byName[name], true
-}
-
-func (s *sharedQueries) run(ctx context.Context, name string, l *lookup) {
-	defer close(l.done)
-	l.ip, l.err = s.query(ctx, name)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	l.expires = time.Now().Add(keepResult)
-	if l.err != nil && ctx.Err() != nil {
-		l.err = errAbandoned
-		delete(s.byName, name)
-	}
-}
-
-// queryNetwork implements queryFunc. It asks by multicast, and through Avahi.
-func queryNetwork(ctx context.Context, name string) (netip.Addr, error) {
-	return firstAnswer(ctx, name, queryMulticast, avahiSocket.query)
+	go func() {
+		ip, err := s.query(name)
+		l.ips = []netip.Addr{ip}
+		l.err = err
+		close(l.done)
+		time.AfterFunc(keepResult, func() { s.byName.Delete(name) })
+	}()
+	return l
 }
 
 // queryFunc asks for the IPv4 address of a name, until ctx ends.
@@ -95,8 +50,8 @@ type queryFunc func(ctx context.Context, name string) (netip.Addr, error)
 
 // firstAnswer runs two queries at once, and stops the other when one finds the name. If both fail, it returns the error
 // of own.
-func firstAnswer(ctx context.Context, name string, own, other queryFunc) (netip.Addr, error) {
-	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+func firstAnswer(name string, own, other queryFunc) (netip.Addr, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), queryTimeout)
 	defer cancel()
 	var otherIP netip.Addr
 	var otherErr error

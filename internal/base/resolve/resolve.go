@@ -26,16 +26,15 @@ var ErrNoAnswer = errors.New("no answer to multicast DNS (mDNS)")
 type DialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
 
 // Dialer returns a function that also finds hosts by mDNS. Every connection is still made by dial, so its restrictions
-// apply to those addresses, too. Calls of that function share their queries, so use one for all connections to a host.
+// apply to those addresses, too.
 func Dialer(dial DialFunc) DialFunc {
-	shared := &sharedQueries{query: queryNetwork}
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		host, port, err := net.SplitHostPort(address)
 		family, isTCP := strings.CutPrefix(network, "tcp")
-		if err != nil || !isTCP || !IsLocal(host) {
+		if err != nil || !isTCP || !isLocal(host) {
 			return dial(ctx, network, address)
 		}
-		ips, err := lookupNetIP(ctx, net.DefaultResolver, shared.ask, "ip"+family, host)
+		ips, err := LookupNetIP(ctx, net.DefaultResolver, "ip"+family, host)
 		if err != nil {
 			return nil, &net.OpError{Op: "dial", Net: network, Err: err}
 		}
@@ -55,20 +54,16 @@ func Transport() *http.Transport {
 
 // LookupNetIP is like system.LookupNetIP, but also finds hosts by mDNS.
 func LookupNetIP(ctx context.Context, system *net.Resolver, network, host string) ([]netip.Addr, error) {
-	return lookupNetIP(ctx, system, queryNetwork, network, host)
-}
-
-func lookupNetIP(ctx context.Context, system *net.Resolver, query queryFunc, network, host string) ([]netip.Addr, error) {
 	askSystem := func(ctx context.Context) ([]netip.Addr, error) { return system.LookupNetIP(ctx, network, host) }
-	if !IsLocal(host) || network == "ip6" { // the query asks only for an IPv4 address
+	if !isLocal(host) || network == "ip6" { // the query asks only for an IPv4 address
 		return askSystem(ctx)
 	}
-	return lookupLocal(ctx, askSystem, query, host)
+	return lookupLocal(ctx, askSystem, func() *lookup { return multicast.start(host) })
 }
 
 // LookupHost is like net.DefaultResolver.LookupHost, but also finds hosts by mDNS.
 func LookupHost(ctx context.Context, host string) (addresses []string, err error) {
-	if !IsLocal(host) {
+	if !isLocal(host) {
 		return net.DefaultResolver.LookupHost(ctx, host)
 	}
 	ips, err := LookupNetIP(ctx, net.DefaultResolver, "ip", host)
@@ -78,45 +73,54 @@ func LookupHost(ctx context.Context, host string) (addresses []string, err error
 	return addresses, err
 }
 
-// IsLocal reports whether host is a plain NAME.local. Longer names, such as those of Kubernetes, belong to DNS.
-func IsLocal(host string) bool {
+// isLocal reports whether host is a plain NAME.local. Longer names, such as those of Kubernetes, belong to DNS.
+func isLocal(host string) bool {
 	name, domain, _ := strings.Cut(strings.TrimSuffix(host, "."), ".")
 	return name != "" && strings.EqualFold(domain, "local")
 }
 
+// lookup is a search for the addresses of a name. Its result may be read once done is closed.
+type lookup struct {
+	done chan struct{}
+	ips  []netip.Addr
+	err  error
+}
+
 // lookupLocal asks the system, and starts an mDNS query if that fails or takes too long. Any DNS error counts, because
 // systemd-resolved answers with a server failure for these names.
-func lookupLocal(ctx context.Context, askSystem func(context.Context) ([]netip.Addr, error), query queryFunc, host string,
-) (ips []netip.Addr, err error) {
+func lookupLocal(ctx context.Context, askSystem func(context.Context) ([]netip.Addr, error), query func() *lookup) ([]netip.Addr, error) {
 	searching, stop := context.WithCancel(ctx)
 	defer stop()
-	answered := make(chan struct{}) // the goroutine has set ips, err and notFound
+	system := &lookup{done: make(chan struct{})}
 	var notFound *net.DNSError
 	go func() {
-		defer close(answered)
-		ips, err = askSystem(searching)
-		if !errors.As(err, &notFound) {
+		defer close(system.done)
+		system.ips, system.err = askSystem(searching)
+		if !errors.As(system.err, &notFound) {
 			stop()
 		}
 	}()
 	select {
-	case <-answered:
+	case <-system.done:
 	case <-time.After(patience):
 	}
 	if searching.Err() != nil {
-		<-answered
-		return ips, err
+		<-system.done
+		return system.ips, system.err
 	}
-	ip, cause := query(searching, strings.ToLower(strings.TrimSuffix(host, ".")))
-	if cause == nil {
-		stop()
+	cause := ErrNoAnswer
+	mdns := query()
+	select {
+	case <-searching.Done():
+	case <-mdns.done:
+		if mdns.err == nil {
+			return mdns.ips, nil
+		}
+		cause = mdns.err
 	}
-	<-answered
-	if cause == nil {
-		return []netip.Addr{ip}, nil
-	}
+	<-system.done
 	if notFound == nil {
-		return ips, err
+		return system.ips, system.err
 	}
 	both := *notFound // the resolver shares its error between callers
 	both.Server = ""

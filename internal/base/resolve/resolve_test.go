@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -23,7 +22,7 @@ func TestOnlyPlainNamesAreLocal(t *testing.T) {
 		"hub.local": true, "Hub.LOCAL.": true,
 		"x.svc.cluster.local": false, "a.b.local": false, "local": false, ".local": false, "hub.local.example": false, "hub": false,
 	} {
-		if got := IsLocal(host); got != want {
+		if got := isLocal(host); got != want {
 			t.Errorf("%q: got %v, want %v", host, got, want)
 		}
 	}
@@ -69,8 +68,9 @@ func TestSystemComesFirst(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), c.limit)
 				defer cancel()
 				begin := time.Now()
-				ips, err := lookupLocal(ctx, system, shared.ask, "HUB.local.")
+				ips, err := lookupLocal(ctx, system, func() *lookup { return shared.start("hub.local") })
 				took := time.Since(begin)
+				time.Sleep(queryTimeout)
 				if got := fmt.Sprintf("%v %v after %v and %d queries", ips, err, took, queries.Load()); got != c.want {
 					t.Errorf("got %s, want %s", got, c.want)
 				}
@@ -82,15 +82,12 @@ func TestSystemComesFirst(t *testing.T) {
 // responder stands in for the network, and counts its queries.
 func responder(responds bool) (*sharedQueries, *atomic.Int32) {
 	queries := new(atomic.Int32)
-	return &sharedQueries{query: func(ctx context.Context, name string) (netip.Addr, error) {
+	return &sharedQueries{query: func(string) (netip.Addr, error) {
 		queries.Add(1)
-		if responds && name == "hub.local" {
+		if responds {
 			return byMDNS, nil
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(queryTimeout):
-		}
+		time.Sleep(queryTimeout)
 		return netip.Addr{}, ErrNoAnswer
 	}}, queries
 }
@@ -98,37 +95,13 @@ func responder(responds bool) (*sharedQueries, *atomic.Int32) {
 func TestCallersShareAQuery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		shared, queries := responder(true)
-		for _, pause := range []time.Duration{0, time.Second, keepResult, 0} {
-			time.Sleep(pause)
-			if ip, err := shared.ask(t.Context(), "hub.local"); ip != byMDNS {
-				t.Errorf("got %v and %v", ip, err)
-			}
+		for _, host := range []string{"hub.local", "HUB.local.", "hub.local"} {
+			<-shared.start(host).done
 		}
+		time.Sleep(keepResult + time.Second)
+		<-shared.start("hub.local").done
 		if n := queries.Load(); n != 2 {
 			t.Errorf("got %d queries, want one at first, and one after its result has expired", n)
-		}
-	})
-}
-
-func TestAWaitingCallerTakesOverAQuery(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		shared, queries := responder(false)
-		begin := time.Now()
-		var callers sync.WaitGroup
-		for _, limit := range []time.Duration{time.Second, time.Second / 2, time.Minute, time.Minute} {
-			callers.Go(func() {
-				ctx, cancel := context.WithTimeout(t.Context(), limit)
-				defer cancel()
-				_, err := shared.ask(ctx, "hub.local")
-				if want := min(limit, time.Second+queryTimeout); !errors.Is(err, ErrNoAnswer) || time.Since(begin) != want {
-					t.Errorf("got %v after %v, want no answer after %v", err, time.Since(begin), want)
-				}
-			})
-			synctest.Wait()
-		}
-		callers.Wait()
-		if n := queries.Load(); n != 2 {
-			t.Errorf("got %d queries, want two", n)
 		}
 	})
 }
