@@ -22,6 +22,17 @@ func onLogSync(fs vfs.FS, f func()) vfs.FS {
 	}))
 }
 
+// withSlowSync returns a flag that delays the next sync of the first node's log. Call it before start.
+func (x *site) withSlowSync() *atomic.Bool {
+	slow := new(atomic.Bool)
+	x.disks[0] = onLogSync(x.disks[0], func() {
+		if slow.Swap(false) {
+			time.Sleep(10 * time.Millisecond)
+		}
+	})
+	return slow
+}
+
 func TestAWillIsOnTheDiskAtTheConnack(t *testing.T) {
 	t.Parallel()
 	for _, lamp := range []packet.Connect{forget("lamp"), durable("lamp"), {Version: packet.V311, ClientID: "lamp", CleanStart: true}} {
@@ -79,12 +90,7 @@ func TestOnlyASubscriptionThatChangesSomethingIsSynced(t *testing.T) {
 func TestASubscriptionAfterAnUnansweredUnsubscribeIsStored(t *testing.T) {
 	t.Parallel()
 	eachSite(t, []int{1}, func(t *testing.T, x *site) {
-		var slow atomic.Bool
-		x.disks[0] = onLogSync(x.disks[0], func() {
-			if slow.Swap(false) {
-				time.Sleep(10 * time.Millisecond)
-			}
-		})
+		slow := x.withSlowSync()
 		x.start()
 		lamp := x.connect(0, durable("lamp"))
 		lamp.subscribe("a", 0)
@@ -103,12 +109,7 @@ func TestASubscriptionAfterAnUnansweredUnsubscribeIsStored(t *testing.T) {
 func TestAnUnansweredUnsubscribeEndsTheSubscription(t *testing.T) {
 	t.Parallel()
 	eachSite(t, []int{1}, func(t *testing.T, x *site) {
-		var slow atomic.Bool
-		x.disks[0] = onLogSync(x.disks[0], func() {
-			if slow.Swap(false) {
-				time.Sleep(10 * time.Millisecond)
-			}
-		})
+		slow := x.withSlowSync()
 		x.start()
 		lamp := x.connect(0, durable("lamp"))
 		lamp.subscribe("ends", 1)
