@@ -169,7 +169,7 @@ func aclSubscriptionRevoked(e *env) {
 	p.in(e, lasting(offline.id)).nothing(pub, 1)
 }
 
-// passwordFileMalformed: a malformed line admits nobody, and the other users can still log in.
+// passwordFileMalformed: the user of a malformed line is refused, and the other users can still log in.
 func passwordFileMalformed(e *env) {
 	file := e.passwordFile()
 	valid, err := os.ReadFile(file)
