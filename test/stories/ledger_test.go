@@ -42,6 +42,7 @@ type claim struct {
 	counted   string // a drop that was counted for it without a justification
 
 	surelyLost bool // the counted losses leave no doubt about it
+	overflowed bool // it was in flight in a full queue, which a withdrawal has shortened since
 }
 
 type state int

@@ -111,7 +111,7 @@ func (m *model) justifies(c *claim, e event) bool {
 		if c.retained && (m.settings.text("policy") != "" || m.count(func(x *claim) bool { return m.isNewFor(x, c.session) }) == 0) {
 			return false // only newer live messages may push it out
 		}
-		return slices.ContainsFunc(m.sessions, func(s *session) bool { return m.overflows(s, c, e.at) })
+		return c.overflowed || slices.ContainsFunc(m.sessions, func(s *session) bool { return m.overflows(s, c, e.at) })
 	case broker.DropSlow:
 		return m.isSlow(c)
 	case broker.DropDiskFull:

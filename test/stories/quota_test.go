@@ -74,12 +74,21 @@ func (p *player) checkQuotas(before map[string]int, onlyPublished bool) {
 			limit *= 2
 		}
 		if p.settings.text("policy") == "refuse" { // it accepts all copies of a message if one fits
-			limit += len(p.model.groups)
+			limit += len(p.model.groups) + p.model.overlaps(id)
 		}
 		if was, known := before[id]; known && length > max(was, limit) {
 			p.model.fail("quota exceeded", "the queue of %s has grown from %d to %d messages", id, was, length)
 		}
 	}
+}
+
+// overlaps returns how many extra copies of one message the subscriptions of a client can ask for.
+func (m *model) overlaps(id string) int {
+	s := m.session(id)
+	if s == nil {
+		return 0
+	}
+	return max(len(s.subs)-1, 0)
 }
 
 // actWithinQuotas is act, followed by checkQuotas.
