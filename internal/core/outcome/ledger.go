@@ -209,6 +209,9 @@ func (l *Ledger) Move(id ID, from, to Holder, possiblySent bool) bool {
 	}
 	if source != nil {
 		possiblySent = possiblySent || source.fate.Uncertain
+		if possiblySent {
+			source.notePossiblySent()
+		}
 		l.decided = append(l.decided, source)
 	}
 	r := l.openRow(l.find(id), to.Client, source != nil)
@@ -216,10 +219,17 @@ func (l *Ledger) Move(id ID, from, to Holder, possiblySent bool) bool {
 		return false
 	}
 	l.addCopy(r, to.Copy)
-	if possiblySent && r.fate.State != Sent {
-		r.fate.Uncertain = true
+	if possiblySent {
+		r.notePossiblySent()
 	}
 	return true
+}
+
+// notePossiblySent makes the outcome uncertain, should the row close as dropped.
+func (r *row) notePossiblySent() {
+	if r.fate.State != Sent {
+		r.fate.Uncertain = true
+	}
 }
 
 // Close closes the rows that are decided. now is in Unix milliseconds.

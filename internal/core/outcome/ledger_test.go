@@ -167,6 +167,24 @@ func TestMessagesWithoutRecipients(t *testing.T) {
 	}
 }
 
+func TestSentCopyThatMovesMakesDropUncertain(t *testing.T) {
+	b := newBook()
+	unsent := Drop(event.DropQueueFull, false)
+	id := b.begin(1)
+	b.Add(id, "a", Copy{1, 1})
+	b.Miss(id, "a", unsent)
+	b.Add(id, "b", Copy{2, 1})
+	b.Add(id, "b", Copy{2, 2})
+	b.commit()
+	b.Move(id, Holder{"a", Copy{1, 1}}, Holder{"c", Copy{3, 1}}, true)
+	b.Move(id, Holder{"b", Copy{2, 1}}, Holder{"c", Copy{3, 2}}, true)
+	b.Settle(Copy{2, 2}, unsent)
+	b.commit()
+	if got, want := describe(b.Ledger), "a dropped queue full?, b dropped queue full?, c waiting"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestRecoverClosesLostCopies(t *testing.T) {
 	b := newBook()
 	id := b.begin(1)
