@@ -151,7 +151,8 @@ func (m *model) entitle(s *session, x *message, doubtful bool) {
 		}
 		m.entitleCopy(&claim{message: x, session: s, filters: filters, identifier: filter}, removed, doubtful)
 	}
-	if len(named) == 0 && len(unnamed) > 0 {
+	hadUnnamed := slices.ContainsFunc(removed, func(filter string) bool { return s.removed[filter].unnamed })
+	if len(named) == 0 && (len(unnamed) > 0 || hadUnnamed) {
 		m.entitleCopy(&claim{message: x, session: s, filters: unnamed}, removed, doubtful)
 	}
 	for _, filter := range removed {

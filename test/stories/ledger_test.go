@@ -42,7 +42,8 @@ type claim struct {
 	counted   string // a drop that was counted for it without a justification
 
 	surelyLost bool // the counted losses leave no doubt about it
-	overflowed bool // it was in flight in a full queue, which a withdrawal has shortened since
+	overflowed bool // it was in flight while its queue in a cluster was full
+	rejected   bool // the client's PUBREC had an error code, so no PUBREL has confirmed it
 }
 
 type state int
@@ -135,6 +136,7 @@ func (m *model) account(events []event, listed, published []outcome.Outcome) {
 	m.elapse()
 	m.barDropped(listed)
 	m.noteStranded()
+	m.noteOverflows()
 	for _, c := range m.claims {
 		c.unordered = c.unordered || (c.retained && c.state == waiting && m.stopsWaiting(c.session))
 	}
@@ -434,6 +436,7 @@ func (m *model) acknowledge(e event) {
 		case awaitsPubrel:
 			c.state = released
 		default:
+			c.rejected = e.ack.Kind == packet.PUBREC
 			m.settle(c, done)
 		}
 	}
@@ -490,7 +493,7 @@ func (m *model) forget(killed bool) {
 			c.repeat = true
 			c.optional = c.to.ended
 		case killed && c.state == lost && m.mayBeUnsaved(c.settled),
-			killed && c.state == done && c.sentWith < 2 && m.began.Sub(c.settled) < unsynced:
+			killed && c.state == done && (c.sentWith < 2 || c.rejected) && m.began.Sub(c.settled) < unsynced:
 			m.mayRepeat(c)
 		}
 	}

@@ -143,6 +143,19 @@ func (m *model) noteStranded() {
 	}
 }
 
+// noteOverflows marks the messages in flight that the full queue of a cluster may have dropped. It counts such a loss
+// only when the connection ends without an acknowledgement, and the queue may be short by then.
+func (m *model) noteOverflows() {
+	if m.shape != inCluster {
+		return
+	}
+	for _, c := range m.claims {
+		if c.state == sent && !c.overflowed {
+			c.overflowed = m.overflows(c.to, c, m.began)
+		}
+	}
+}
+
 func (s *session) wants(name string) bool {
 	for filter := range s.subs {
 		if topic.Match(plain(filter), name) {

@@ -226,7 +226,8 @@ func (m *model) disproves(x *message, o outcome.Outcome, isNew bool) string {
 		if r != nil && r.answeredIn != 0 && !hasClaim(func(c *claim) bool { return c.group != nil && c.repeat }) {
 			return "after the answer"
 		}
-		if !hasClaim(func(c *claim) bool { return c.state <= sent }) {
+		answerMayBeUnread := r != nil && r.link.stalls // the broker stops reading a client that does not read
+		if !answerMayBeUnread && !hasClaim(func(c *claim) bool { return c.state <= sent }) {
 			return "without a claim"
 		}
 	case "acknowledged":

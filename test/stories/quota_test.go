@@ -73,8 +73,9 @@ func (p *player) checkQuotas(before map[string]int, onlyPublished bool) {
 		if !onlyPublished {
 			limit *= 2
 		}
+		limit += p.model.overlaps(id)
 		if p.settings.text("policy") == "refuse" { // it accepts all copies of a message if one fits
-			limit += len(p.model.groups) + p.model.overlaps(id)
+			limit += len(p.model.groups)
 		}
 		if was, known := before[id]; known && length > max(was, limit) {
 			p.model.fail("quota exceeded", "the queue of %s has grown from %d to %d messages", id, was, length)
@@ -82,7 +83,8 @@ func (p *player) checkQuotas(before map[string]int, onlyPublished bool) {
 	}
 }
 
-// overlaps returns how many extra copies of one message the subscriptions of a client can ask for.
+// overlaps returns how many extra copies of one message the subscriptions of a client can ask for. They enter the queue
+// together with the first.
 func (m *model) overlaps(id string) int {
 	s := m.session(id)
 	if s == nil {

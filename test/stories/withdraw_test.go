@@ -44,7 +44,6 @@ func (m *model) withdraw(id string, selection snapshot.Selection, result snapsho
 	if err != nil || s == nil {
 		return
 	}
-	m.noteOverflows(s)
 	if result.Count > len(result.Messages) { // the answer does not name them all
 		for _, c := range m.claims {
 			c.optional = c.optional || (c.state == waiting && c.concerns(s) && topic.Match(selection.Filter, c.topic))
@@ -67,19 +66,6 @@ func (m *model) withdraw(id string, selection snapshot.Selection, result snapsho
 			m.fail("message on its way not named", "%v was sent, and the answer does not say so", c)
 		case c.state == waiting && c.session == s && !c.retained && !c.optional && !m.mayBeLost(c):
 			m.fail("message not withdrawn", "%v still waits", c)
-		}
-	}
-}
-
-// noteOverflows marks the messages in flight that the full queue of s may have dropped. A cluster counts such a loss
-// only when the connection ends without an acknowledgement, and the queue may be short by then.
-func (m *model) noteOverflows(s *session) {
-	if m.shape != inCluster {
-		return
-	}
-	for _, c := range m.claims {
-		if c.state == sent && c.to == s && m.overflows(s, c, m.began) {
-			c.overflowed = true
 		}
 	}
 }
