@@ -35,6 +35,7 @@ var (
 // parseFacts reads a sequence of JSON values. It leaves out timestamps, addresses, loop marks and the fields in omit.
 func parseFacts(text string, omit []string) (facts, error) {
 	text = timestamp.ReplaceAllString(text, "TIME")
+	text = strings.ReplaceAll(text, "; the first was at TIME", "") // only said of events that are a second apart
 	text = loopback.ReplaceAllString(text, "ADDRESS")
 	d := json.NewDecoder(strings.NewReader(text))
 	d.UseNumber()
@@ -133,6 +134,7 @@ func TestSceneComparison(t *testing.T) {
 		{`{"name":"myelin-via","value":"a59657444523b7aa"}`, `{"name":"myelin-via","value":"59657444523b7aa"}`, ""},
 		{`{"name":"myelin-via","value":"7aa"}`, `{"name":"myelin-via","value":""}`, "[myelin-via].value was 'ID', is ''"},
 		{`{"a":"0123456789abcdef"}`, `{"a":"0123456789abcdee"}`, "[#1].a was '0123456789abcdef', is '0123456789abcdee'"},
+		{`{"a":"4 refused"}`, `{"a":"4 refused; the first was at 2030-05-06T07:08:09Z"}`, ""},
 		{`{"a":1}`, `{"a":"1"}`, "[#1].a was 1, is '1'"},
 		{`{"a":1}`, `{}`, "[#1].a was 1, is nothing"},
 		{`{"name":"x","a":1}`, ``, "[x] was a row, is nothing"},
