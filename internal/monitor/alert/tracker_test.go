@@ -102,8 +102,9 @@ func withPager(t *testing.T, test func(*testing.T, fleet, *pager)) {
 // finds evaluates a run of the rule with the given matches, newest first.
 func (w fleet) finds(matches ...probe.Match) { w.e.Evaluate([]probe.Result{finding(matches)}) }
 
-// finding returns a run of the rule.
+// finding returns a run of the rule. The engine keeps it, so it gets a copy of the matches.
 func finding(matches []probe.Match) probe.Result {
+	matches = slices.Clone(matches)
 	f := &probe.Finding{Severity: "critical", Seen: true, Fingerprint: fmt.Sprint(len(matches), matches[:min(len(matches), 3)])}
 	devices := map[string]bool{}
 	for _, x := range matches {
