@@ -37,7 +37,7 @@ async function tryListen(address) {
  */
 export async function freePort() {
   for (;;) {
-    const port = 10_000 + Math.floor(Math.random() * 22_000)
+    const port = 11_000 + Math.floor(Math.random() * 21_000) // browsers and fetch refuse port 10080
     if (triedPorts.has(port)) continue
     triedPorts.add(port)
     if (process.platform === 'linux') {
@@ -142,11 +142,16 @@ export class Program {
     )
     this.#process = child
     child.stderr.on('data', (text) => (this.#log += text))
-    await until('the program is ready', async () => {
-      if (child.exitCode !== null) throw new Error(`the program ended:\n${this.#log}`)
-      if (this.flags.includes('--init')) return this.#log.includes('#code=')
-      return (await fetch(`http://127.0.0.1:${this.http}/readyz`)).ok
-    })
+    try {
+      await until('the program is ready', async () => {
+        if (child.exitCode !== null) throw new Error(`the program ended:\n${this.#log}`)
+        if (this.flags.includes('--init')) return this.#log.includes('#code=')
+        return (await fetch(`http://127.0.0.1:${this.http}/readyz`)).ok
+      })
+    } catch (error) {
+      child.kill('SIGKILL') // it would keep the test file from ending
+      throw error
+    }
   }
 
   /** What it has logged so far. */
