@@ -15,6 +15,7 @@ type takeover struct {
 	began    time.Time
 	timer    *time.Timer // nil until the first check has found input
 	messages uint64      // conn.messages at the last check
+	active   time.Time   // the first check, or the last one that found new messages
 	lost     bool        // the store has already given the session to the other connection
 
 	drops bool // the remaining messages are dropped
@@ -85,11 +86,14 @@ func (c *conn) yieldSession(w *worker) error {
 // hasInput reports whether packets have arrived that were not handled yet. If the operating system cannot tell, it
 // assumes that there is input until one takeoverPoll passes without a message.
 func (c *conn) hasInput(t *takeover) bool {
-	before := t.messages
-	t.messages = c.messages.Load()
+	messages := c.messages.Load()
+	if t.timer == nil || messages != t.messages {
+		t.messages = messages
+		t.active = time.Now()
+	}
 	unread, known := c.io.Unread()
 	if !known {
-		unread = t.timer == nil || t.messages != before
+		unread = time.Since(t.active) < takeoverPoll
 	}
 	return unread || c.flags&flagParked != 0
 }
