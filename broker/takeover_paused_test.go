@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"strconv"
 	"testing"
+	"testing/synctest"
 
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/test/wait"
@@ -58,6 +59,31 @@ func TestTakeoverHandlesWhatHasArrived(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A pipe cannot tell whether input is waiting, so the old connection gets a whole poll, however often it wakes up.
+func TestTakeoverWaitsAWholePoll(t *testing.T) {
+	eachSite(t, []int{0, 1}, func(t *testing.T, x *site) {
+		x.start()
+		recorder := x.reader("recorder", "#", 0)
+		old := x.connect(0, sensorWithWill())
+		x.settle()
+		oldIO := x.nodes[0].registry.connected("sensor").io
+
+		connect := sensorWithWill()
+		connect.Version = packet.V5
+		successor := &peer{t: t, c: x.listeners[0].dial(), v: packet.V5}
+		defer successor.c.Close()
+		successor.send(&connect)
+		synctest.Wait()
+		oldIO.Wake()
+		synctest.Wait()
+
+		old.send(readingsAndDisconnect(3)...)
+		expect[*packet.Connack](successor)
+		recorder.takeNumbered(0, 3)
+		recorder.quiet() // there is no will
+	})
 }
 
 func TestResetHandlesWhatHasArrived(t *testing.T) {
