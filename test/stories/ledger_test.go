@@ -304,7 +304,7 @@ func (m *model) receive(e event) {
 		} else if c.repeat && c.to == s && c.id == p.ID && p.Dup() && len(p.Payload()) == 0 {
 			best = c // the identifier tells empty messages apart
 			break
-		} else if best != nil && lacksIdentifier && best.retained && c.retained && best.isUnnamed() != c.isUnnamed() {
+		} else if best != nil && lacksIdentifier && c.retained && best.isUnnamed() != c.isUnnamed() {
 			if c.isUnnamed() {
 				best = c
 			}
@@ -332,12 +332,13 @@ func (m *model) receive(e event) {
 	}
 }
 
-// isUnnamed reports whether a claim is for a subscription without an identifier.
+// isUnnamed reports whether the message of a claim may come without a subscription identifier.
 func (c *claim) isUnnamed() bool {
-	return slices.ContainsFunc(c.filters, func(filter string) bool {
-		sub := c.session.subs[filter]
-		return sub != nil && sub.unnamed
-	})
+	if c.identifier == "" {
+		return true
+	}
+	sub := c.session.subs[c.identifier]
+	return sub != nil && sub.unnamed
 }
 
 // liveOrRetained chooses between two copies of a message that look the same because of Retain As Published. A drop was
