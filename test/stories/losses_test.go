@@ -108,8 +108,8 @@ func (m *model) justifies(c *claim, e event) bool {
 	case broker.DropExpired:
 		return c.expires.possibly(e.at)
 	case broker.DropQueueFull, broker.DropRefused:
-		if c.retained && (m.settings.text("policy") != "" || m.count(func(x *claim) bool { return m.isNewFor(x, c.session) }) == 0) {
-			return false // only newer live messages may push it out
+		if c.retained && !m.mayBePushedOut(c) {
+			return false
 		}
 		return c.overflowed || slices.ContainsFunc(m.sessions, func(s *session) bool { return m.overflows(s, c, e.at) })
 	case broker.DropSlow:
@@ -128,6 +128,14 @@ func (m *model) justifies(c *claim, e event) bool {
 		return (c.state == sent && c.to.ended) || c.stranded
 	}
 	return false
+}
+
+// mayBePushedOut reports whether newer live messages can have taken the place of a retained one. Nothing else may.
+func (m *model) mayBePushedOut(c *claim) bool {
+	if m.settings.text("policy") != "" {
+		return false
+	}
+	return c.overflowed || m.count(func(x *claim) bool { return m.isNewFor(x, c.session) }) > 0
 }
 
 func (m *model) isNewFor(c *claim, s *session) bool {
