@@ -130,7 +130,7 @@ func (m *model) justifies(c *claim, e event) bool {
 	return false
 }
 
-// mayBePushedOut reports whether newer live messages can have taken the place of a retained one. Nothing else may.
+// mayBePushedOut reports whether newer live messages may have pushed a retained one out of a full queue.
 func (m *model) mayBePushedOut(c *claim) bool {
 	if m.settings.text("policy") != "" {
 		return false
