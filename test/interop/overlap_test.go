@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/myelin-mqtt/myelin/client"
@@ -61,7 +62,8 @@ func overlapInNodeRED(t *testing.T, b *libraryBroker) {
 	}
 }
 
-// startNodeRED runs Node-RED without its editor. inputs holds the filter of each flow, by name.
+// startNodeRED runs Node-RED without its editor, and returns when the flows have started. inputs holds the filter of
+// each flow, by name.
 func startNodeRED(t *testing.T, b *libraryBroker, inputs map[string]string) {
 	type object = map[string]any
 	host, port, err := net.SplitHostPort(b.addrs["tcp"])
@@ -83,7 +85,8 @@ func startNodeRED(t *testing.T, b *libraryBroker, inputs map[string]string) {
 		"flows_cred.json": object{"server": object{"user": b.login.User, "password": b.login.Password}},
 		"settings.json": object{
 			"flowFile": "flows.json", "credentialSecret": false, "httpAdminRoot": false, "httpNodeRoot": false,
-			"telemetry": object{"enabled": false},
+			"telemetry":     object{"enabled": false},
+			"nodesIncludes": []string{"10-mqtt.js"}, // loading the other nodes would take most of the time
 		},
 	} {
 		text, err := json.Marshal(content)
@@ -101,6 +104,10 @@ func startNodeRED(t *testing.T, b *libraryBroker, inputs map[string]string) {
 		if t.Failed() {
 			t.Logf("log of Node-RED, which deps.sh installs:\n%s", log)
 		}
+	})
+	// On a busy machine, Node-RED alone can need more than wait.Patience to start.
+	wait.Within(t, 5*wait.Patience, "Node-RED to start its flows", func() bool {
+		return strings.Contains(log.String(), "Started flows")
 	})
 }
 
