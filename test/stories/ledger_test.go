@@ -43,6 +43,7 @@ type claim struct {
 
 	surelyLost bool // the counted losses leave no doubt about it
 	overflowed bool // it was in flight while its queue in a cluster was full
+	setAside   bool // it waited behind retained messages when its client left, and so may be outside the queue's limits
 	rejected   bool // the client's PUBREC had an error code, so no PUBREL has confirmed it
 }
 

@@ -179,6 +179,7 @@ func (m *model) disconnect(l *link, withWill bool) {
 	}
 	s.link = nil
 	s.left = m.step
+	m.setAside(s)
 	m.interrupt(s)
 	if !withWill { // [MQTT-3.1.2-10]
 		s.will = nil

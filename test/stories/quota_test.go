@@ -74,6 +74,7 @@ func (p *player) checkQuotas(before map[string]int, onlyPublished bool) {
 			limit *= 2
 		}
 		limit += p.model.overlaps(id)
+		limit += p.model.count(func(c *claim) bool { return c.setAside && c.state == waiting && c.session.id == id })
 		if p.settings.text("policy") == "refuse" { // it accepts all copies of a message if one fits
 			limit += len(p.model.groups)
 		}
@@ -91,6 +92,20 @@ func (m *model) overlaps(id string) int {
 		return 0
 	}
 	return max(len(s.subs)-1, 0)
+}
+
+// setAside marks the messages that wait behind retained ones when a client leaves. The broker may have taken them from
+// the queue already, see delivery.md.
+func (m *model) setAside(s *session) {
+	isWaiting := func(c *claim) bool { return c.session == s && c.state == waiting }
+	if m.count(func(c *claim) bool { return isWaiting(c) && c.retained }) == 0 {
+		return
+	}
+	for _, c := range m.claims {
+		if isWaiting(c) && !c.retained {
+			c.setAside = true
+		}
+	}
 }
 
 // actWithinQuotas is act, followed by checkQuotas.
