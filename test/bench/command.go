@@ -61,7 +61,7 @@ func parse(args []string, errs io.Writer) (o options, err error) {
 	f.StringVar(&o.dir, "dir", os.TempDir(), "`folder` for the brokers' directories, on a real disk; they are removed at the end")
 	f.BoolVar(&o.list, "list", false, "list the loads and exit")
 	f.StringVar(&o.myelin, "myelin", filepath.Join("bin", "myelin"), "`path` of Myelin")
-	f.StringVar(&o.earlier, "earlier", "531cb34d", "the `commit` of the earlier Myelin")
+	f.StringVar(&o.earlier, "earlier", "929f621f", "the `commit` of the earlier Myelin")
 	f.StringVar(&o.flashMQ, "flashmq", os.Getenv("FLASHMQ"), "`path` of FlashMQ (default: the variable FLASHMQ, or PATH)")
 	f.StringVar(&o.mosquitto, "mosquitto", os.Getenv("MOSQUITTO"), "`path` of Mosquitto (default: the variable MOSQUITTO, or PATH)")
 	f.StringVar(&o.clusters, "clusters", "", "compare clusters instead: a `list` of numbers of nodes, and nats")

@@ -12,7 +12,7 @@ import (
 
 // previousRevision is the version with whose nodes and directories this one must work. It is a commit because a clone
 // may lack tags.
-const previousRevision = "531cb34d"
+const previousRevision = "929f621f"
 
 var errNoRevision = errors.New("git cannot find the revision, as in a shallow clone")
 

@@ -4,7 +4,7 @@
 # the last release.
 set -eu
 cd "$(dirname "$0")/../.."
-released=531cb34d
+released=929f621f
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT

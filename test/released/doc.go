@@ -1,6 +1,6 @@
 // Package released checks the compatibility guarantee: a program that follows the last release's manual keeps working,
 // and the stored data of every release opens. The releases are the commits 1b3d19d, 2f447d3, d4ae2cf1, 807f36e5,
-// a62f70ce, 47cac47c, 68741329, 4f0ab76b, 59d3b058, b18af3c9 and 531cb34d.
+// a62f70ce, 47cac47c, 68741329, 4f0ab76b, 59d3b058, b18af3c9, 531cb34d and 929f621f.
 //
 // # Names
 //
@@ -36,12 +36,14 @@
 // with EMQX's password hashes. From 4f0ab76b on, a further broker has last values in history/values.jsonl. From
 // 59d3b058 on, a further broker has the alert of an absent gateway, and the watch of a detector behind it. From
 // 531cb34d on, a further broker and a further cluster have withdrawn messages, queues at their quota and removed
-// devices. That broker also has activity.jsonl.
+// devices. That broker also has activity.jsonl. From 929f621f on, a further broker and a further cluster have tracked
+// messages with their outcomes, and a copy of a message for each subscription identifier.
 //
 // Each server was ended with SIGKILL. The tests start today's program on the files, and check that each message arrives
 // once and in order. sessions_test.go says what the clients left, keys_test.go what was sealed, and data_test.go,
-// services_test.go, home_test.go, burst_test.go, large_test.go, discovery_test.go, values_test.go, absence_test.go and
-// withdrawals_test.go how the servers ran. All keys, passwords and secrets were made for these tests.
+// services_test.go, home_test.go, burst_test.go, large_test.go, discovery_test.go, values_test.go, absence_test.go,
+// withdrawals_test.go and outcomes_test.go how the servers ran. All keys, passwords and secrets were made for these
+// tests.
 //
 // The functions named write in these files made the archives, and they are never made again. For a new release, add
 // it to releases in archive_test.go, build its program, and run

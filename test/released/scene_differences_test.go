@@ -16,13 +16,7 @@ type difference struct {
 	changes []string // as TestScene reports them; … stands for any text
 }
 
-var intendedDifferences = []difference{
-	{
-		reason:  "client show printed a limit of 10,000 beside millions of queued messages",
-		guide:   "now estimates what a growing queue can hold",
-		changes: []string{"client show tablet: [tablet].limits[queue.max_…].limit was …"},
-	},
-}
+var intendedDifferences = []difference{}
 
 // These changes need no reason, like a new field.
 const (
