@@ -45,6 +45,10 @@ const (
 	pbkdf2Iterations = 10_000
 )
 
+// cheapHashes is empty, except in the test programs of `make test` and `make test-race`. There, the linker sets it, so
+// that adding a user or logging in takes no time.
+var cheapHashes string
+
 // Limits on the cost of a hash in a file, so that one line cannot stop the broker.
 const (
 	maxArgonMemory = 256 << 10 // KiB
@@ -102,11 +106,7 @@ func (h *hash) matches(password []byte) bool {
 // nil.
 func hashFor(kind string, password, id []byte) (string, error) {
 	if kind == "" || kind == Argon2id {
-		salt := newSalt(saltBytes, id)
-		sum := argon2.IDKey(password, salt, argonPasses, argonMemory, argonLanes, sumBytes)
-		b := base64.RawStdEncoding.EncodeToString
-		costs := fmt.Sprintf("m=%d,t=%d,p=%d", argonMemory, argonPasses, argonLanes)
-		return fmt.Sprintf("$argon2id$v=%d$%s$%s$%s", argon2.Version, costs, b(salt), b(sum)), nil
+		return hashArgon2id(password, newSalt(saltBytes, id), cheapHashes != ""), nil
 	}
 	salt := newSalt(12, id) // Mosquitto reads no other length
 	b := base64.StdEncoding.EncodeToString
@@ -119,6 +119,17 @@ func hashFor(kind string, password, id []byte) (string, error) {
 		return fmt.Sprintf("$7$%d$%s$%s", pbkdf2Iterations, b(salt), b(sum)), err
 	}
 	return "", fmt.Errorf("unknown kind of hash %q: use %s, %s or %s", kind, Argon2id, PBKDF2, SHA512)
+}
+
+// hashArgon2id hashes a password with the usual cost, or with the lowest possible one if cheap is set.
+func hashArgon2id(password, salt []byte, cheap bool) string {
+	memory := uint32(argonMemory)
+	if cheap {
+		memory = 8 * argonLanes
+	}
+	sum := argon2.IDKey(password, salt, argonPasses, memory, argonLanes, sumBytes)
+	b := base64.RawStdEncoding.EncodeToString
+	return fmt.Sprintf("$argon2id$v=%d$m=%d,t=%d,p=%d$%s$%s", argon2.Version, memory, argonPasses, argonLanes, b(salt), b(sum))
 }
 
 // newSalt returns a salt of n bytes: prefix followed by random bytes.

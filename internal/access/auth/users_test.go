@@ -71,6 +71,18 @@ func TestNewHashes(t *testing.T) {
 	}
 }
 
+// TestCostOfNewHashes pins the cost of the hashes that users get.
+func TestCostOfNewHashes(t *testing.T) {
+	const want = "$argon2id$v=19$m=19456,t=2,p=1$"
+	text := hashArgon2id([]byte("secret"), newSalt(saltBytes, nil), false)
+	if !strings.HasPrefix(text, want) {
+		t.Errorf("got %s, want the prefix %s", text, want)
+	}
+	if h, err := parseStoredHash(text); err != nil || !h.matches([]byte("secret")) {
+		t.Errorf("hash %s rejects its password, error %v", text, err)
+	}
+}
+
 func TestFaultsOfUsers(t *testing.T) {
 	text, err := os.ReadFile("testdata/faults.users")
 	if err != nil {
