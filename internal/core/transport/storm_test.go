@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/core/cause"
+	"github.com/myelin-mqtt/myelin/test/need"
 	"github.com/myelin-mqtt/myelin/test/simulated"
 )
 
@@ -166,7 +167,8 @@ func (x *storm) stall(t *testing.T, interval time.Duration) (stop func()) {
 func TestAStormWastesFewSignatures(t *testing.T) {
 	t.Parallel()
 	const second = time.Second
-	for _, c := range []struct {
+	const quickCases = 2
+	for i, c := range []struct {
 		name          string
 		o             Options
 		signatureTime time.Duration
@@ -181,6 +183,9 @@ func TestAStormWastesFewSignatures(t *testing.T) {
 		{"impatient devices", Options{ConnectTimeout: time.Minute}, 25 * time.Millisecond, device{second / 2, 3 * second}, 30},
 	} {
 		t.Run(c.name, func(t *testing.T) {
+			if i >= quickCases {
+				need.Long(t)
+			}
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				const devices = 800

@@ -7,12 +7,14 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 // A restart of a gateway or of the broker must not end an alert whose cause remains.
 
 // Z-Wave JS UI calls each node available when it starts, until a ping has failed.
 func TestADeadNodeStaysDeadWhenItsGatewayRestarts(t *testing.T) {
+	need.Long(t)
 	inDetectorHome(t, func(h *detectorHome) {
 		h.startZWave("zwave", true, "hall", "attic")
 		h.askForAll()

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 // listRouters gives zigbee2mqtt the detector cellar, and a router for each kind, such as light or switch.
@@ -47,6 +49,7 @@ func TestAGatewayWhoseRoutersAreAllOffline(t *testing.T) {
 }
 
 func TestOfflineRoutersThatProveNothing(t *testing.T) {
+	need.Long(t)
 	for name, x := range map[string]struct {
 		kinds   []string
 		offline int

@@ -7,9 +7,11 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/parts/devices/series"
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 func TestAReplacedSensorSortsBehindItsSuccessor(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := startRuledHome(t)

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 // startRadio connects a gateway with the sensors freezer and attic. more adds options to their discovery messages.
@@ -25,6 +27,7 @@ func (h *detectorHome) restartRadio(more string) {
 }
 
 func TestARepeatEndsNoSilence(t *testing.T) {
+	need.Long(t)
 	for name, more := range map[string]string{"plain": "", "expiring": `, "expire_after": 600, "availability_topic": "radio/status"`} {
 		t.Run(name, func(t *testing.T) {
 			inDetectorHome(t, func(h *detectorHome) {
@@ -52,6 +55,7 @@ func TestARepeatEndsNoSilence(t *testing.T) {
 }
 
 func TestRepeatsDoNotHideADeadDetector(t *testing.T) {
+	need.Long(t)
 	for name, more := range map[string]string{"plain": "", "with the gateway's will": `, "availability_topic": "radio/status"`} {
 		t.Run(name, func(t *testing.T) {
 			inDetectorHome(t, func(h *detectorHome) {
@@ -114,6 +118,7 @@ func TestADetectorRecoversWhileItsGatewayKeepsReconnecting(t *testing.T) {
 }
 
 func TestAWatchFollowsAReplacementThatIsRenamed(t *testing.T) {
+	need.Long(t)
 	inDetectorHome(t, func(h *detectorHome) {
 		h.askForAll()
 		h.setCellar("offline")
