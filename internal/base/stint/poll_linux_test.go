@@ -30,9 +30,11 @@ func TestARestLetsWaitingInputGoFirst(t *testing.T) {
 		if _, err := w.Write([]byte{1}); err != nil {
 			t.Fatal(err)
 		}
-		// The first rest may end just before the reader runs, because both become ready together.
-		new(Work).Rest()
-		new(Work).Rest()
+		// A rest may end just before the reader runs, because both become ready together, and the scheduler does not
+		// keep their order. Without rests, the reader would not run at all.
+		for range 10 {
+			new(Work).Rest()
+		}
 		select {
 		case <-received:
 		default:

@@ -15,14 +15,15 @@ import (
 // history whose release did not store them.
 func TestQuarters(t *testing.T) {
 	s := open(t, Options{})
+	random := rand.New(rand.NewPCG(1, 0))
 	add := func(count int) {
 		var all []probe.Result
 		for range count {
-			at := day.Add(time.Duration(rand.IntN(5*3600)) * time.Second)
+			at := day.Add(time.Duration(random.IntN(5*3600)) * time.Second)
 			r := run("a", at, 5)
-			switch rand.IntN(5) {
+			switch random.IntN(5) {
 			case 0:
-				r = failed("a", at, probe.Class(1+rand.IntN(int(probe.Classes)-1)))
+				r = failed("a", at, probe.Class(1+random.IntN(int(probe.Classes)-1)))
 			case 1:
 				r.Excluded = Maintenance
 			case 2:
