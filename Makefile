@@ -30,7 +30,11 @@ TOOL = $(GO) tool -modfile=tools/go.mod
 
 # `make lint` vets the tests. Many of them mostly wait, so more packages run at once than there are processors.
 EXTRA_PACKAGES = 3
-TEST = $(SHARED_GO) test -ldflags '-s -w' -toolexec 'env $(COMPILER_GC)' -vet=off -p $$(($$(getconf _NPROCESSORS_ONLN) + $(EXTRA_PACKAGES)))
+TEST = $(SHARED_GO) test -ldflags '-s -w $(TEST_LDFLAGS)' -toolexec 'env $(COMPILER_GC)' -vet=off -p $$(($$(getconf _NPROCESSORS_ONLN) + $(EXTRA_PACKAGES)))
+
+# The quick targets hash passwords at the lowest cost, and give the property tests the same seed in each run.
+test test-race: TEST_LDFLAGS = -X github.com/myelin-mqtt/myelin/internal/access/auth.cheapHashes=yes
+test check: export RAPID_SEED ?= 1
 
 # These suites test the whole program at length, or the tools of other targets. `make test` does not even compile them.
 LONG_SUITES = test/(bench|cluster|diskfull|homes|incidents|install|manual|neighbours|program|released|siege|stories|torture)
@@ -48,7 +52,7 @@ echo "The tests have $$result, in $$(($$(date +%s) - began)) seconds."; \
 endef
 
 .DEFAULT_GOAL := all
-.PHONY: all check build build-clockjump build-32 deb release release-check run home home-faults test test-long test-rest compile-race test-all test-machine test-million test-arm test-windows test-chart test-race test-kafka test-386 fuzz fmt fmt-check lint conformance interop interop-deps interop-zigbee2mqtt web-deps test-web load-web screenshots torture cluster-torture bridge-torture cells siege chaos stories homes bench bench-long bench-cluster bench-fleet bench-synced bench-client docs reference clean help
+.PHONY: all check build build-clockjump build-32 deb release release-check run home home-faults test test-long test-all test-machine test-million test-arm test-windows test-chart test-race test-kafka test-386 fuzz fmt fmt-check lint conformance interop interop-short interop-deps interop-zigbee2mqtt web-deps test-web load-web screenshots torture cluster-torture bridge-torture cells siege chaos stories homes bench bench-long bench-cluster bench-fleet bench-synced bench-client docs reference clean help
 
 ##@ Everyday work
 
@@ -64,20 +68,10 @@ check:
 test:
 	$(call run-tests,$(COMPILER_GC),$(if $(filter file,$(origin PACKAGES)),$(call except,$(LONG_SUITES))))
 
-## like test, with the long suites and all cases; fail if a program is missing
-## EXCEPT=test/install skips a package
+## like test, with the long suites, all cases and new seeds; fail if a
+## program is missing. EXCEPT=test/install skips a package
 test-long:
-	$(call run-tests,MYELINTEST_LONG=1,$(call except,$(EXCEPT)))
-
-# The first command of test-rest runs the long suites, and the tests that `make test` has recorded (see test/need). The
-# second gets all other packages. Go has cached their results, unless they depend on something that has changed.
-UNFINISHED = -E -e '/$(LONG_SUITES)(/|$$)' $(foreach package,$(shell cut -d' ' -f1 "$$MYELINTEST_LEFT_OUT" | sort -u),-e '^$(package)$$')
-
-## after test, run the rest of test-long; both need the same new file
-## in the environment variable MYELINTEST_LEFT_OUT
-test-rest:
-	$(call run-tests,MYELINTEST_LONG=1,$(call except,$(EXCEPT)) | grep $(UNFINISHED),-exec $(CURDIR)/tools/left-out.sh)
-	$(call run-tests,MYELINTEST_LONG=1,$(call except,$(EXCEPT)) | grep -v $(UNFINISHED))
+	$(call run-tests,MYELINTEST_LONG=1,$(call except,$(EXCEPT)),-count=1)
 
 ## build the static binary bin/myelin
 build:
@@ -132,10 +126,6 @@ test-race: EXTRA_PACKAGES = 0
 test-race:
 	GORACE="atexit_sleep_ms=20 clear_shadow_mmap_threshold=67108864" $(TEST) -race -timeout 30m $$($(CONCURRENT))
 
-# compile-race fills the build cache for test-race, so that .ci/run can do this work while other tests wait.
-compile-race:
-	$(COMPILER_GC) $(SHARED_GO) list -race -test -export $$($(CONCURRENT)) >/dev/null
-
 ## run each fuzz target for a minute; FUZZTIME=10s is shorter
 fuzz:
 	tools/fuzz.sh
@@ -175,6 +165,12 @@ interop-deps:
 ## test with third-party clients and servers; needs interop-deps
 interop: build
 	cd test/interop && $(STATIC_GO) test -vet=off -count=1 -timeout 30m ./...
+
+INTEROP_SHORT = ^Test(Mosquitto(QoS|Retained|Will.*|Resume|Shared|Properties|Request|TLS)|Paho.*|SinkTables|StoredSinkIntoPostgres)$$
+
+## test with only Mosquitto's clients, Paho and PostgreSQL; needs interop-deps
+interop-short: build
+	cd test/interop && $(STATIC_GO) test -vet=off -count=1 -run '$(INTEROP_SHORT)' .
 
 ## run zigbee2mqtt without a radio, using the settings that ctl prints
 ## needs interop-deps and Node.js 22 or 24

@@ -2,7 +2,6 @@
 # What the scripts run and all share. Each step is a Make target.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-export MYELINTEST_LONG=1 # tests leave nothing out
 # The steps compile the module several times, for other systems and build tags. None reads the debugging data.
 # Without the paths, the build cache also serves other checkouts.
 GOFLAGS="$(go env GOFLAGS) -trimpath -gcflags=all=-dwarf=false"

@@ -14,4 +14,4 @@ bad=$([ -z "$go_files" ] || gofmt -l $go_files)
 [ -z "$bad" ] || { echo "not formatted, run make fmt:"; echo "$bad"; exit 1; }
 packages=$(xargs -r -n1 dirname <<<"$go_files" | grep -v '^test/interop\|^test/bench/mochi\|/testdata\|^tools' | sort -u | sed 's|^|./|' || true)
 [ -z "$packages" ] || go vet $packages
-go test -ldflags '-s -w' -vet=off -short ./test/architecture $packages
+go test -ldflags '-s -w' -vet=off ./test/architecture $packages

@@ -44,5 +44,3 @@ jobs:
       # The cache saves compiling. The tests themselves run each time.
       - run: go clean -testcache
       - run: ${{ inputs.command }}
-        env:
-          BASE: ${{ github.event.pull_request.base.sha || github.event.before }}

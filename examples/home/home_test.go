@@ -40,9 +40,6 @@ func TestFaults(t *testing.T) {
 // TestLive is `make home`: it prints the address of the page, and the phone reaches the heaters.
 func TestLive(t *testing.T) {
 	need.Long(t)
-	if testing.Short() {
-		t.Skip("builds the program")
-	}
 	s := settings{program: program.Path(t), folder: t.TempDir(), mqttPort: 23883, httpPort: 29090}
 	out, err := os.Create(filepath.Join(t.TempDir(), "out"))
 	if err != nil {

@@ -234,9 +234,6 @@ func smallDisk(t *testing.T, size string) string {
 // TestSmallDisk fills a small disk with messages, and then completely with another file. Receiving the messages
 // frees space again. At the end the program is killed, and every acknowledged message must survive.
 func TestSmallDisk(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes a while")
-	}
 	size := "96m"
 	if need.All() {
 		size = "256m"

@@ -237,9 +237,7 @@ func TestTLSPaused(t *testing.T) {
 // TestTLSMemory limits the memory of an idle TLS connection, also after a record of 16 KB in each direction.
 func TestTLSMemory(t *testing.T) {
 	need.Long(t)
-	if testing.Short() || need.Race {
-		t.Skip("counts bytes")
-	}
+	need.NoRace(t)
 	conns := max(50, need.Sample(200))
 	s, ln := serve(t, &echo{}, "tls", Options{Driver: bestDriver})
 	heap := func() uint64 {

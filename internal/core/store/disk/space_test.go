@@ -553,10 +553,7 @@ func TestOtherDisk(t *testing.T) {
 // TestNoRoomAnywhere lets the disk become full at the n-th operation, and frees space later. Everything must continue,
 // and acknowledged messages must survive a crash.
 func TestNoRoomAnywhere(t *testing.T) {
-	last := 400
-	if testing.Short() {
-		last = 40
-	}
+	const last = 400
 	passed := 0
 	for n := 1; n <= last; n += 1 + n/max(2, need.Sample(20)) {
 		if !noRoomFrom(t, n) {
