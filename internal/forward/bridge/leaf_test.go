@@ -3,6 +3,7 @@ package bridge
 import (
 	"context"
 	"encoding/base64"
+	"errors"
 	"reflect"
 	"slices"
 	"strings"
@@ -223,9 +224,12 @@ func TestAPassingRefusalIsRetried(t *testing.T) {
 		to := newSite(t, broker.Options{
 			Queue: broker.QueueOptions{MaxMessages: 5, Policy: broker.Refuse},
 		})
-		_, reader := to.subscribe(name)
+		_, reader := to.subscribe("+")
 		reader.Close()
 		to.awaitAbsence("reader")
+		wait.Until(t, "the reader's queue is full", func() bool { // the store may still count it as connected
+			return errors.Is(to.Publish(t.Context(), packet.Message{Topic: "filler", QoS: 1}), broker.ErrQuota)
+		})
 		edge, hub, got := from, to, to.watch(name)
 		if d == In {
 			edge = to
