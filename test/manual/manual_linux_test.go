@@ -33,7 +33,6 @@ var namespaces = []string{"--map-root-user", "--mount", "--net", "--pid", "--for
 
 func needShell(t *testing.T) {
 	t.Helper()
-	need.Long(t)
 	need.NoRace(t)
 	for _, name := range []string{"bash", "unshare", "ip", "curl", "jq", "openssl", "python3", "make"} {
 		need.Program(t, name)
@@ -74,6 +73,9 @@ func TestPages(t *testing.T) {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {
+			if slices.Contains(tasks, path) {
+				need.Long(t)
+			}
 			t.Parallel()
 			if out, err := follow(t, name, read(t, path)); err != nil {
 				t.Errorf("%v\n%s", err, out)
