@@ -156,6 +156,21 @@ func TestACleanSessionKeepsASmallWindowUntilItsQueueIsHalfFull(t *testing.T) {
 	})
 }
 
+func TestACleanSessionGrowsItsWindowForAStream(t *testing.T) {
+	eachSite(t, []int{0, 1, 3}, func(t *testing.T, x *site) {
+		x.start()
+		p := x.connect(1, packet.Connect{ClientID: "backend", CleanStart: true, KeepAlive: 60})
+		p.subscribe("jobs", 1)
+		for _, window := range []int{20, 20, 20, 40, 80} {
+			x.burst("jobs", 0, 50)
+			ids := p.receiveIDs(window)
+			p.quiet()
+			time.Sleep(time.Second)
+			p.acknowledgeIDs(ids)
+		}
+	})
+}
+
 func TestACleanSessionGrowsItsWindowBeforeMessagesExpire(t *testing.T) {
 	eachSite(t, []int{0, 1, 3}, func(t *testing.T, x *site) {
 		x.start()

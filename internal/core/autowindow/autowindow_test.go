@@ -116,7 +116,7 @@ func TestAnUnusedWindowRemembersAFullQueue(t *testing.T) {
 	var x Sizer
 	a := Acks{Finished: First, Gap: patience, Fragile: true}
 	x.Acked(a, First, limit, func() Backlog { return Backlog{Messages: 100_000, HalfSpent: true} })
-	x.Unused(0, First, int64(time.Hour))
+	x.InUse(0, First, int64(time.Hour))
 	long := func() Backlog { return Backlog{Messages: 2000} }
 	x.Acked(a, First, limit, long)
 	if got := x.Acked(a, First, limit, long); got != 2*First {
@@ -137,10 +137,10 @@ func TestUnused(t *testing.T) {
 	} {
 		var x Sizer
 		now := time.Hour
-		x.Unused(100, 100, int64(now))
+		x.InUse(100, 100, int64(now))
 		now += time.Second
-		x.Unused(c.inFlight, 100, int64(now))
-		if got := x.Unused(100, 100, int64(now+c.later)); got != c.want {
+		x.InUse(c.inFlight, 100, int64(now))
+		if got := x.InUse(100, 100, int64(now+c.later)) == First; got != c.want {
 			t.Errorf("%d in flight, and full %v later: got %v, want %v", c.inFlight, c.later, got, c.want)
 		}
 	}
@@ -183,6 +183,7 @@ type subscriber struct {
 	roundTrip time.Duration
 	handler   func(message int) time.Duration
 	flush     time.Duration // it acknowledges only at multiples of this time; 0: at once
+	fragile   bool
 }
 
 func takes(d time.Duration) func(int) time.Duration {
