@@ -42,9 +42,6 @@ func (b *Broker) sampleBacklogs() {
 		if !isFull {
 			continue
 		}
-		if sample.DefaultWindow >= int(b.options().MaxInflight) { // it has grown as far as it can
-			sample.DefaultWindow = 0
-		}
 		trends[s] = before[s].With(sample, b.wall(now))
 		if trends[s].FallsBehind() && !before[s].FallsBehind() {
 			b.logFallingBehind(s, sample)
@@ -54,11 +51,34 @@ func (b *Broker) sampleBacklogs() {
 }
 
 func (b *Broker) logFallingBehind(s *session, x judge.Backlog) {
-	about := []any{"client", s.ClientID(), "waiting", x.Messages, "oldest", x.Age.String()}
-	if x.DefaultWindow > 0 {
-		about = append(about, "hint", defaultWindowHint)
+	b.log.Warn("subscriber is falling behind", "client", s.ClientID(), "waiting", x.Messages, "oldest", x.Age.String(),
+		"hint", b.windowOf(s).Cause())
+}
+
+// windowOf describes the full window of a session.
+func (b *Broker) windowOf(s *session) judge.Window {
+	o := b.options()
+	largest := o.MaxInflight
+	if c := b.registry.connected(s.ClientID()); c != nil {
+		largest = c.quota(o).MaxInflight
 	}
-	b.log.Warn("subscriber is falling behind", about...)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	send := &s.out.Send
+	w := judge.Window{Messages: int(send.Max)}
+	switch {
+	case send.MaxBytes > 0 && send.Bytes >= int(send.MaxBytes):
+		w = judge.Window{Messages: send.Live(), Limit: judge.MaxInflightBytes}
+	case send.Max >= largest:
+		w.Limit = judge.MaxInflight
+	case s.marks.Load()&markDefaultWindow == 0:
+		w.Limit = judge.ReceiveMaximum
+	case o.DefaultInflight > 0:
+		w.Limit = judge.DefaultInflight
+	default:
+		w.Limit = judge.AutomaticWindow
+	}
+	return w
 }
 
 // backlog describes the messages that wait for the client's acknowledgements. isFull is false if none wait, or if they
@@ -74,9 +94,6 @@ func (s *session) backlog(now uint32) (x judge.Backlog, isFull bool) {
 		return x, false
 	}
 	x.Messages = s.countWaiting()
-	if s.fillsDefaultWindow() {
-		x.DefaultWindow = int(send.Max)
-	}
 	at := s.oldestWaiting()
 	x.Age = time.Duration(now-min(at, now)) * time.Second
 	return x, x.Messages > 0 && at != 0
@@ -112,6 +129,7 @@ func (b *Broker) behindNotes(listed map[*session]bool, limit int) (all []judge.F
 		}
 		f := trend.Finding(b.wall(b.now()))
 		f.ClientID = s.ClientID()
+		f.Window = b.windowOf(s)
 		f.Count = s.inFlightBeforeBacklog()
 		if f.Count > 0 {
 			f.Address, f.User = b.registry.peer(s)

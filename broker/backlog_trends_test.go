@@ -43,27 +43,49 @@ func TestSubscriberThatFallsBehindIsReported(t *testing.T) {
 				x.o.DefaultInflight = 5
 				x.start()
 				r := steadyReader{x.reader("backend", "jobs", expiry), x}
-				r.play(170*time.Second, 2, 1)
+				r.play(20*time.Second, 2, 1)
 				if got := x.stalls(); len(got) > 0 {
-					t.Fatalf("got %+v before three minutes have passed", got)
+					t.Fatalf("got %+v after 20 seconds", got)
 				}
-				r.play(90*time.Second, 2, 1)
+				r.play(30*time.Second, 2, 1)
 				got := x.stalls()
 				if len(got) != 1 {
 					t.Fatalf("got %+v, want one finding", got)
 				}
 				f := got[0]
-				hasBacklog := f.Waiting > 100 && f.WaitingFor > time.Minute && f.WaitingFor < 3*time.Minute
+				hasBacklog := f.Waiting > 20 && f.WaitingFor > 10*time.Second && f.WaitingFor < 30*time.Second
 				namesSetting := strings.Contains(f.Words().Usually, "limits.default_inflight allows 5 ")
 				if f.Title(1) != "is falling behind" || f.Count > 5 || !hasBacklog || !namesSetting {
 					t.Errorf("got %+v with the title %q, want the backlog and the setting", f, f.Title(1))
 				}
-				r.play(65*time.Second, 1, 3)
-				r.play(60*time.Second, 1, 2)
+				r.play(22*time.Second, 1, 2)
 				if got := x.stalls(); len(got) > 0 {
 					t.Errorf("got %+v while it is catching up", got)
 				}
 			})
+		})
+	}
+}
+
+func TestFallingBehindNamesWhatLimitsTheWindow(t *testing.T) {
+	for want, c := range map[string]struct {
+		o          func(*Options)
+		receiveMax uint16
+	}{
+		"the client's handler is too slow":       {func(*Options) {}, 0},
+		"the client's Receive Maximum allows 3 ": {func(*Options) {}, 3},
+		"max_inflight allows 4 ":                 {func(o *Options) { o.MaxInflight = 4 }, 10},
+		"limits.default_inflight allows 5 ":      {func(o *Options) { o.DefaultInflight = 5 }, 0},
+	} {
+		eachSite(t, []int{0}, func(t *testing.T, x *site) {
+			c.o(&x.o)
+			x.start()
+			p := x.connect(0, packet.Connect{ClientID: "backend", CleanStart: true, ReceiveMax: c.receiveMax})
+			p.subscribe("jobs", 1)
+			steadyReader{p, x}.play(time.Minute, 4, 1)
+			if got := x.stalls(); len(got) != 1 || !strings.Contains(got[0].Words().Usually, want) {
+				t.Errorf("got %+v, want the cause %q", got, want)
+			}
 		})
 	}
 }

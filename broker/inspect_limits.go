@@ -61,11 +61,7 @@ func (b *Broker) LimitsOf(clientID string) (all []LimitInfo) {
 	if c == nil {
 		return nil
 	}
-	o := b.options()
-	t := &o.defaultQuota
-	if who := c.client.Load(); who != nil {
-		t = o.quotaFor(who)
-	}
+	t := c.quota(b.options())
 	put := func(name string, limit int64) {
 		if limit > 0 {
 			all = append(all, LimitInfo{Name: name, Limit: limit})
@@ -81,6 +77,14 @@ func (b *Broker) LimitsOf(clientID string) (all []LimitInfo) {
 		}
 	}
 	return all
+}
+
+// quota returns the quota that applies to a connection. Any goroutine may call it.
+func (c *conn) quota(o *Options) *compiledQuota {
+	if who := c.client.Load(); who != nil {
+		return o.quotaFor(who)
+	}
+	return &o.defaultQuota
 }
 
 // defaultWindow returns the window of a connected client if Options.DefaultInflight has set it, and otherwise 0. An

@@ -2,37 +2,60 @@ package judge
 
 import "time"
 
-// BacklogPeriod is the time between two samples of a subscriber's backlog.
-const BacklogPeriod = time.Minute
+// A subscriber is falling behind if its backlog keeps getting older. A steady stream shows that within half a minute.
+// If the messages come in batches, or the subscriber is only a little too slow, it takes some minutes.
 
-// risingPeriods is the number of periods in a row in which a backlog must get older to be a finding.
+// BacklogPeriod is the time between two samples of a subscriber's backlog.
+const BacklogPeriod = 10 * time.Second
+
+// longPeriod is the time between the samples that show a slow trend.
+const longPeriod = 6 * BacklogPeriod
+
+// risingPeriods is the number of long periods in a row in which a backlog must get older to be a finding.
 const risingPeriods = 3
 
 // minAgeStep is the least increase in age that counts as a step. The age of a constant backlog varies by some seconds.
-const minAgeStep = BacklogPeriod / 2
+const minAgeStep = longPeriod / 2
 
 // Backlog is a sample of the messages that wait behind a subscriber's full window.
 type Backlog struct {
-	Messages      int
-	Age           time.Duration // of the oldest one
-	DefaultWindow int           // the window, if limits.default_inflight is what limits it
+	Messages int
+	Age      time.Duration // of the oldest one
 }
 
 // Trend follows the samples of one backlog for as long as the window stays full. The zero value has no samples.
 type Trend struct {
-	since  time.Time
-	rising int                        // the number of periods in a row in which the backlog got older
-	recent [risingPeriods + 1]Backlog // the latest first
+	since   time.Time
+	samples int
+	latest  Backlog
+	outrun  int // the number of periods in a row for which isOutrun held
+
+	rising int                        // the number of long periods in a row in which the backlog got older
+	recent [risingPeriods + 1]Backlog // one for each long period, the latest first
 }
 
 // With returns the trend after another sample.
 func (t Trend) With(x Backlog, now time.Time) Trend {
 	switch {
-	case t.since.IsZero():
+	case t.samples == 0:
 		t.since = now
-	case x.Age > t.recent[0].Age:
+	case isOutrun(t.latest, x):
+		t.outrun++
+	case x.Messages <= t.latest.Messages || t.outrun < outrunPeriods:
+		t.outrun = 0
+	}
+	if t.samples%int(longPeriod/BacklogPeriod) == 0 {
+		t = t.withLongPeriod(x)
+	}
+	t.latest = x
+	t.samples++
+	return t
+}
+
+func (t Trend) withLongPeriod(x Backlog) Trend {
+	if t.samples > 0 && x.Age > t.recent[0].Age {
 		t.rising++
-	default:
+	} else {
 		t.rising = 0
 	}
 	copy(t.recent[1:], t.recent[:])
@@ -40,13 +63,23 @@ func (t Trend) With(x Backlog, now time.Time) Trend {
 	return t
 }
 
-// FallsBehind reports whether the subscriber acknowledges messages more slowly than they arrive.
-func (t Trend) FallsBehind() bool {
-	return t.agesSteadily() || t.growsInSteps()
+// outrunPeriods is the number of periods in a row in which a subscriber must be outrun to be a finding. The finding
+// then lasts for as long as the backlog grows.
+const outrunPeriods = 2
+
+// isOutrun reports whether a backlog has got longer and older from one sample to the next, although the subscriber has
+// moved on to newer messages.
+func isOutrun(before, after Backlog) bool {
+	return after.Messages > before.Messages && after.Age > before.Age && after.Age < before.Age+BacklogPeriod
 }
 
-// agesSteadily reports whether the backlog has got older in each period, without getting smaller. The messages of a
-// burst also get older while the subscriber catches up with them.
+// FallsBehind reports whether the subscriber acknowledges messages more slowly than they arrive.
+func (t Trend) FallsBehind() bool {
+	return t.outrun >= outrunPeriods || t.agesSteadily() || t.growsInSteps()
+}
+
+// agesSteadily reports whether the backlog has got older in each long period, without getting smaller. The messages
+// of a burst also get older while the subscriber catches up with them.
 func (t Trend) agesSteadily() bool {
 	return t.rising >= risingPeriods && t.recent[0].Messages >= t.recent[risingPeriods-1].Messages
 }
@@ -57,14 +90,11 @@ func (t Trend) growsInSteps() bool {
 	first := t.recent[risingPeriods]
 	latest := t.recent[0]
 	hasGrown := first.Messages > 0 && latest.Messages > first.Messages
-	return hasGrown && latest.Age >= first.Age+minAgeStep && latest.Age >= risingPeriods*BacklogPeriod
+	return hasGrown && latest.Age >= first.Age+minAgeStep && latest.Age >= risingPeriods*longPeriod
 }
 
-// Finding describes a trend that FallsBehind. The caller adds the client and the number of messages in flight.
+// Finding describes a trend that FallsBehind. The caller adds the client, its window and the number of messages in
+// flight.
 func (t Trend) Finding(now time.Time) Finding {
-	x := t.recent[0]
-	return Finding{
-		Trouble: IsStalled, Connected: true, Since: t.since, Last: now,
-		Waiting: x.Messages, WaitingFor: x.Age, DefaultWindow: x.DefaultWindow,
-	}
+	return Finding{Trouble: IsStalled, Connected: true, Since: t.since, Last: now, Waiting: t.latest.Messages, WaitingFor: t.latest.Age}
 }

@@ -65,6 +65,7 @@ type Finding struct {
 	// These fields are set if a stalled subscriber still acknowledges, but is falling behind.
 	Waiting    int           `json:",omitempty"` // the messages behind its window
 	WaitingFor time.Duration `json:",omitempty"` // the age of the oldest one
+	Window     Window        `json:",omitzero"`
 
 	QueueQuota string `json:",omitempty"` // describes the quota that limits the client's queue
 

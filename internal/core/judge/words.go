@@ -50,7 +50,7 @@ func (f *Finding) stallWords() cause.Words {
 		return cause.Words{
 			Seen: "it is falling behind: " + phrase.Plural(f.Waiting, "message is", "messages are") +
 				" waiting, and the oldest is " + f.WaitingFor.String() + " old",
-			Usually: "messages arrive faster than the client acknowledges them" + WindowHint(f.DefaultWindow),
+			Usually: f.Window.Cause(),
 		}
 	case f.NeverAcknowledged:
 		return cause.Words{
@@ -91,7 +91,7 @@ func (f *Finding) roomLeft() string {
 	return "no more"
 }
 
-// WindowAdvice says when a higher limits.default_inflight helps. It does not help a client whose handler is slow.
+// WindowAdvice says when a larger window helps. It does not help a client whose handler is slow.
 const WindowAdvice = "raise it if the network has high latency, or if the client acknowledges in batches"
 
 // WindowHint returns the end of a hint about a full window. The argument is the window that limits.default_inflight has
