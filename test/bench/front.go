@@ -11,23 +11,15 @@ type frontRow struct {
 }
 
 var frontRows = []frontRow{
-	{load: "fleet-paced", title: "10,000 devices at 10,000 messages/s: CPU time per message"},
-	{"fleet-paced", "… median latency", "p50", inMilliseconds},
-	{load: "fleet-lean-paced", title: "10,000 messages/s with TLS, without the history"},
-	{"fleet-lean-paced", "… median latency", "p50", inMilliseconds},
-	{"fleet-lean-paced", "… 99th percentile of latency", "p99", inMilliseconds},
-	{load: "fleet-lean", title: "… CPU time at full speed"},
-	{load: "fleet-init-paced", title: "10,000 messages/s with TLS and the history"},
-	{"fleet-init-paced", "… median latency", "p50", inMilliseconds},
-	{"fleet-init-paced", "… 99th percentile of latency", "p99", inMilliseconds},
-	{"fleet-init-paced", "… median time until the PUBACK", "ack-p50", inMilliseconds},
-	{"fleet-init-paced", "… 99th percentile of that time", "ack-p99", inMilliseconds},
-	{load: "fleet-init", title: "… CPU time at full speed"},
-	{load: "p2p-q1", title: "batched: 100 publishers at full speed, with 20 messages in flight each"},
-	{"storm-rsa", "10,000 devices reconnect at once over TLS, with an RSA key", "seconds", stormTime},
+	{load: "loops-4-fleet-paced", title: "10,000 devices at 10,000 messages/s: CPU time per message"},
+	{load: "loops-4-fleet-lean-paced", title: "… with TLS"},
+	{load: "loops-4-fleet-init-paced", title: "… with TLS and the history"},
+	{"loops-4-fleet-lean-paced", "median latency, with TLS", "p50", inMilliseconds},
+	{"loops-4-fleet-init-paced", "… with the history", "p50", inMilliseconds},
+	{"loops-4-fleet-init-paced", "… its 99th percentile", "p99", inMilliseconds},
+	{"loops-4-fleet-init-paced", "median time until the PUBACK, with the history", "ack-p50", inMilliseconds},
+	{load: "loops-4-q1", title: "100 publishers at full speed: CPU time per message"},
 	{"quiet", "memory at rest", "resident", withUnit(" MiB")},
-	{"quiet", "… of which private", "private", withUnit(" MiB")},
-	{"idle", "memory per idle connection", "bytes", withUnit(" B")},
 	{"store-q1", "acknowledged messages lost in a crash", "lost-share", lostInCrash},
 }
 
@@ -48,7 +40,7 @@ func (r *Report) frontWith(selected []frontRow) string {
 			return r.figure(l, b, row.key).format(row.format)
 		}, row.title))
 	}
-	return table(1, across(brokers, nameAndVersion, "on one core"), rows)
+	return table(1, across(brokers, nameAndVersion, "with four event loops"), rows)
 }
 
 func withUnit(unit string) func(float64) string {
@@ -56,14 +48,6 @@ func withUnit(unit string) func(float64) string {
 }
 
 func inMilliseconds(microseconds float64) string { return number(microseconds/1000) + " ms" }
-
-// stormTime formats the duration of a storm, which ends at its limit even if devices are missing.
-func stormTime(seconds float64) string {
-	if seconds >= stormLimit.Seconds() {
-		return "over " + number(seconds) + " s"
-	}
-	return number(seconds) + " s"
-}
 
 // lostInCrash formats the percentage of lost messages. The run is shorter than the interval at which the rivals save.
 func lostInCrash(percent float64) string {

@@ -14,6 +14,9 @@ import (
 // generator to one core.
 var defaultLoops = runtime.GOMAXPROCS(0)
 
+// usualLoops is the number of event loops on the machines of most users.
+const usualLoops = 4
+
 // loopLoads lists the loads on brokers with several event loops.
 func loopLoads() []Load {
 	paced := func(name string, rate float64) Load {
@@ -23,13 +26,13 @@ func loopLoads() []Load {
 	}
 	slow := paced("slow", 500)
 	saturated := Load{Name: "q1", Title: "256 B, QoS 1", Plan: pairs(1, 256, 500)}
-	fleet := Load{Name: "fleet", Title: "10,000 devices, 10,000/s", Plan: pacedFleet(), Fleet: true}
+	fleets := slices.DeleteFunc(fleetLoads(), func(l Load) bool { return l.Plan.Rate == 0 || l.Unmoderated })
 	return slices.Concat(
-		withLoops(defaultLoops, "loops-default", fmt.Sprintf("default loops (%d)", defaultLoops), slow, fleet, saturated),
-		withLoops(4, "loops-4", "4 loops",
+		withLoops(defaultLoops, "loops-default", fmt.Sprintf("default loops (%d)", defaultLoops), slow, saturated),
+		withLoops(usualLoops, "loops-4", "4 loops", fleets...),
+		withLoops(usualLoops, "loops-4", "4 loops",
 			slow,
 			paced("paced", 5000),
-			fleet,
 			Load{Name: "q0", Title: "256 B, QoS 0", Plan: pairs(0, 256, 1000)},
 			saturated,
 			Load{Name: "fanout", Title: "64 B, 5 to 1000", Plan: fan(load.FanOut, 5, 1000, 1, 64, 10)},
@@ -43,15 +46,16 @@ func withLoops(loops int, name, title string, loads ...Load) []Load {
 	for i := range loads {
 		l := &loads[i]
 		l.Loops = loops
+		l.Goal = 0 // the goals are for one core
 		l.Name = name + "-" + l.Name
 		l.Title = title + ", " + l.Title
 	}
 	return loads
 }
 
-// loops is the table of the loads with several event loops.
+// loops is the table of the loads that deliver messages with several event loops.
 func (r *Report) loops() string {
-	loads := slices.DeleteFunc(slices.Clone(r.Loads), func(l Load) bool { return l.Loops == 0 })
+	loads := slices.DeleteFunc(slices.Clone(r.Loads), func(l Load) bool { return l.Loops == 0 || l.Plan.Load == "" })
 	brokers := slices.DeleteFunc(r.with(Product, Rival, Earlier), func(b Broker) bool { return !slices.ContainsFunc(loads, b.runs) })
 	var rows [][]string
 	for _, l := range loads {

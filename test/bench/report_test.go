@@ -149,8 +149,7 @@ func TestPublish(t *testing.T) {
 		"| CPU time of a delivery | Myelin | FlashMQ | slow |\n",
 		"| <large> | µs | 2.50 | 2 | failed |\n",
 		"| <large> | 1,500 | 99 % |\n")
-	contains(t, readDocument(t, root, "README.md"), "| on one core | Myelin | FlashMQ 1.2 | slow |\n")
-	contains(t, readDocument(t, root, "README.md"), " | 2.50 µs | 2.0× | 30× |\n")
+	contains(t, readDocument(t, root, "README.md"), "| with four event loops | Myelin | FlashMQ 1.2 | slow |\n")
 	var svg struct {
 		Texts []string `xml:"text"`
 	}
@@ -195,13 +194,16 @@ func TestPublishLoops(t *testing.T) {
 	r.Loads = append(r.Loads, loopLoads()...)
 	r.Results = append(r.Results,
 		Result{Load: "loops-4-slow", Broker: myelin, Figures: figures{"cpu": 80}},
-		Result{Load: "loops-4-slow", Broker: flashMQ, Figures: figures{"cpu": 40}})
+		Result{Load: "loops-4-slow", Broker: flashMQ, Figures: figures{"cpu": 40}},
+		Result{Load: "loops-4-fleet-paced", Broker: myelin, Figures: figures{"cpu": 20}},
+		Result{Load: "loops-4-fleet-paced", Broker: flashMQ, Figures: figures{"cpu": 30}})
 	root := copyDocuments(t)
 	if err := r.Publish(root); err != nil {
 		t.Fatal(err)
 	}
 	const row = " 4 loops, 500 messages/s | 80 µs | 0.50× |"
 	contains(t, readDocument(t, root, document), row+"\n", "weakest results are *<large>*")
+	contains(t, readDocument(t, root, "README.md"), "CPU time per message | 20 µs | 1.5× |")
 }
 
 func TestLaunchPassesTheLoops(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 func TestPublishRest(t *testing.T) {
 	const (
 		details = "| load | metric | Myelin | FlashMQ | other |\n| --- | --- | ---: | ---: | ---: |\n| a | b | 1 | 2 | 3 |\n"
-		front   = "| on one core | Myelin | FlashMQ 1.2 |\n| --- | ---: | ---: |\n| a | 1 | 2 |\n"
-		title   = "| the generated configuration, mostly idle | resident memory without clients, MiB |"
+		front   = "| with four event loops | Myelin | FlashMQ 1.2 |\n| --- | ---: | ---: |\n| a | 1 | 2 |\n"
+		title   = "| 4 loops, the generated configuration, mostly idle | resident memory without clients, MiB |"
 		last    = "| last | 4 | 5 |\n\ntext\n"
 	)
 	root := copyDocuments(t)
@@ -34,7 +34,7 @@ func TestPublishRest(t *testing.T) {
 	}
 	want := map[string]string{
 		document:    details + title + " 52 | 11 | - |\n|  | the private part of it, MiB | 9 | 2 | - |\n" + last,
-		"README.md": front + "| memory at rest | 52 MiB | 11 MiB |\n| … of which private | 9 MiB | 2 MiB |\n" + last,
+		"README.md": front + "| memory at rest | 52 MiB | 11 MiB |\n" + last,
 	}
 	for range 2 { // the first run inserts a row, and the second replaces it
 		if err := r.publishRest(root); err != nil {
@@ -51,7 +51,7 @@ func TestPublishRest(t *testing.T) {
 	if r.publishRest(root) == nil {
 		t.Error("the results of another version are put below the old version's name")
 	}
-	if renewRows(filepath.Join(root, "README.md"), "| on one core |\n| --- |\n| unknown |\n", 1) == nil {
+	if renewRows(filepath.Join(root, "README.md"), "| with four event loops |\n| --- |\n| unknown |\n", 1) == nil {
 		t.Error("a row without a place in the table is accepted")
 	}
 }

@@ -54,5 +54,4 @@ func TestPublishStorm(t *testing.T) {
 	if strings.Contains(before, "connected by then") {
 		t.Error("the storms are also in an earlier table")
 	}
-	contains(t, readDocument(t, root, "README.md"), "RSA key | 17 s | over 120 s |\n")
 }
