@@ -70,7 +70,7 @@ import (
 //	// LoopLag is the latest measurement of how long the slowest event loop takes to pick up new work. Each message
 //	// waits that long. It is 0 if the broker is not serving connections.
 //	LoopLag time.Duration
-//	// LoopModerated is how long the event loops have moderated their wake-ups, on average. See Options.ModerationDelay.
+//	// LoopModerated is how long the event loops have moderated their wake-ups. See Options.ModerationDelay.
 //	LoopModerated time.Duration
 //	// CertificateFaults counts the listeners still using old certificates because the current files have an error.
 //	CertificateFaults int

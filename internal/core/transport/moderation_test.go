@@ -100,3 +100,47 @@ func TestPatience(t *testing.T) {
 		}
 	}
 }
+
+func TestWorkloadFitsSweep(t *testing.T) {
+	for _, x := range []struct {
+		name  string
+		loops []workload
+		want  bool
+	}{
+		{"a millisecond of a fleet", []workload{{events: 3}, {events: 2}, {events: 5}}, true},
+		{"the same with the acknowledgements of a sync", []workload{{5, 30}, {5, 30}}, true},
+		{"at the limit", []workload{{events: 16}, {events: 16}}, true},
+		{"just above it", []workload{{events: 16}, {events: 17}}, false},
+		{"a full mailbox", []workload{{posts: 131}}, true},
+		{"a longer mailbox", []workload{{posts: 132}}, false},
+		{"a burst", []workload{{events: 256}}, false},
+	} {
+		var total workload
+		for _, w := range x.loops {
+			total = total.plus(w)
+		}
+		if got := total.fitsSweep(); got != x.want {
+			t.Errorf("%s: got %t, want %t", x.name, got, x.want)
+		}
+	}
+}
+
+func TestTimeOfTheNextSweep(t *testing.T) {
+	const delay, now = 1000 * time.Microsecond, int64(time.Hour)
+	for _, x := range []struct {
+		name      string
+		polledAgo time.Duration
+		isFresh   bool
+		wait      time.Duration
+	}{
+		{"just swept", 0, true, delay},
+		{"woken by a talkative connection", 499 * time.Microsecond, true, 501 * time.Microsecond},
+		{"due", 500 * time.Microsecond, false, 500 * time.Microsecond},
+		{"in a long turn", time.Second, false, 500 * time.Microsecond},
+	} {
+		polled := now - int64(x.polledAgo)
+		if fresh, wait := isFresh(polled, now, delay), untilSweep(polled, now, delay); fresh != x.isFresh || wait != x.wait {
+			t.Errorf("%s: got fresh %t and a wait of %v, want %t and %v", x.name, fresh, wait, x.isFresh, x.wait)
+		}
+	}
+}

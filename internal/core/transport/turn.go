@@ -16,7 +16,7 @@ const (
 	waitSize   = 64 << 10 // for writes that wait for the peer, whose progress is visible only when they return
 	flushSize  = 1 << 20  // maximum size of one flush, so that a fast reader does not delay other connections
 	maxPieces  = 64
-	awayMin    = 64 // with output for more connections of other loops, a Turn leaves the writing to their loops
+	awayMin    = 64 // see Turn.writesAlone
 	maxFree    = 64
 )
 
@@ -29,11 +29,13 @@ type Turn struct {
 	Local any
 
 	s     *Server
-	l     *loop     // nil if it is borrowed
+	l     *loop     // nil if it is borrowed, or the sweeper's
 	tick  uint32    // Now in ticks since the server started
 	dirty []*Conn   // connections with output that no goroutine is writing
 	early []*Conn   // dirty connections with at least earlySize bytes of output
 	away  [][]*Conn // connections to be written by other loops, by loop
+
+	writesAlone int // with output for more connections of other loops, it leaves the writing to their loops
 
 	loans
 	expected int // see Expect
@@ -57,7 +59,9 @@ type Turn struct {
 }
 
 func newTurn(s *Server, l *loop) *Turn {
-	return &Turn{s: s, l: l, Local: s.h.NewLocal(), bufs: make([][]byte, 0, maxPieces), away: make([][]*Conn, s.o.Loops)}
+	return &Turn{
+		s: s, l: l, Local: s.h.NewLocal(), bufs: make([][]byte, 0, maxPieces), away: make([][]*Conn, s.o.Loops), writesAlone: awayMin,
+	}
 }
 
 // begin starts a turn and reads the clock.
@@ -99,7 +103,7 @@ func (t *Turn) write() {
 		return
 	}
 	mine := t.dirty
-	if len(mine) > awayMin {
+	if len(mine) > t.writesAlone {
 		mine = t.delegateWrites(mine)
 	}
 	for i, c := range mine {
@@ -121,7 +125,7 @@ func (t *Turn) delegateWrites(dirty []*Conn) []*Conn {
 			n++
 		}
 	}
-	if n <= awayMin {
+	if n <= t.writesAlone {
 		return dirty
 	}
 	mine := dirty[:0]

@@ -134,7 +134,7 @@ func (s *Scrape) state(f *broker.Stats) {
 	}
 	s.Value("loop_lag_seconds", f.LoopLag.Seconds(), "Current delay of the slowest event loop.")
 	s.Value("loop_moderated_seconds_total", f.LoopModerated.Seconds(),
-		"Time for which the event loops have moderated their wake-ups, on average. Its rate is between 0 and 1.")
+		"Time for which the event loops have moderated their wake-ups. Its rate is between 0 and 1.")
 }
 
 func (s *Scrape) access(f *broker.Stats, o Options) {
