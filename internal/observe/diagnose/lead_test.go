@@ -9,7 +9,8 @@ import (
 )
 
 func TestASubscriberThatFallsBehindIsNotCalledBlocked(t *testing.T) {
-	f := judge.Finding{Trouble: judge.IsStalled, Count: 20, Waiting: 900, WaitingFor: 3 * time.Minute, DefaultWindow: 20}
+	f := judge.Finding{Trouble: judge.IsStalled, Count: 20, Waiting: 900, WaitingFor: 3 * time.Minute}
+	f.Window = judge.Window{Messages: 20, Limit: judge.DefaultInflight}
 	_, own := new(inquiry).describeFinding(&f)
 	got := joinReasons(&f, own, DeliveryReason{Reason: "unacknowledged", Hint: "the client is blocked"})
 	if !strings.Contains(got.Text, "900 messages are waiting") || !strings.Contains(got.Hint, "limits.default_inflight") {
