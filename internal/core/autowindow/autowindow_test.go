@@ -183,7 +183,6 @@ type subscriber struct {
 	roundTrip time.Duration
 	handler   func(message int) time.Duration
 	flush     time.Duration // it acknowledges only at multiples of this time; 0: at once
-	fragile   bool
 }
 
 func takes(d time.Duration) func(int) time.Duration {
