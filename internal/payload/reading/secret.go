@@ -46,17 +46,16 @@ func MaskSecrets(topic string, payload []byte) []byte {
 	if key := keyOfTopic(topic); IsSecretKey(key) && isSecret(key, string(payload)) {
 		return []byte(Mask)
 	}
-	return maskURLs(maskFields(topic, payload))
+	return maskURLs(maskFields(payload))
 }
 
-func maskFields(topic string, payload []byte) []byte {
+func maskFields(payload []byte) []byte {
 	hasEnding := func(ending []byte) bool { return bytes.Contains(payload, ending) }
 	if !startsAsJSON(payload) || !slices.ContainsFunc(keyEndings, hasEnding) {
 		return payload
 	}
 	var masked []byte
 	copied := 0
-	message := codeContext{topic: topic, payload: payload}
 	for at := 0; at < len(payload); {
 		if payload[at] != '"' {
 			at++
@@ -71,7 +70,7 @@ func maskFields(topic string, payload []byte) []byte {
 		value = skipSpace(value)
 		key = key[1 : len(key)-1]
 		n := secretLength(string(key), value)
-		if n == 0 || message.isOrdinaryNumber(key, value[:n]) {
+		if n == 0 {
 			continue
 		}
 		at = len(payload) - len(value)
