@@ -316,6 +316,7 @@ test-million:
 ## BENCH="-run q0" runs a subset, and only prints the results
 bench: build
 	$(STATIC_GO) run ./test/bench/cmd $(or $(BENCH),-write)
+	$(if $(BENCH),,$(STATIC_GO) run ./test/bench/cmd -loops -write)
 	$(if $(BENCH),,$(STATIC_GO) run ./test/bench/cmd -users -write)
 
 ## measure millions of sessions, subscriptions and messages, TLS and the

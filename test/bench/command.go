@@ -26,6 +26,7 @@ type options struct {
 	run      *regexp.Regexp // nil: a whole part
 	long     bool
 	users    bool
+	loops    bool
 	rest     bool
 	storm    int
 	write    bool
@@ -51,6 +52,7 @@ func parse(args []string, errs io.Writer) (o options, err error) {
 	run := f.String("run", "", "run the loads whose names match this regular `expression`, long ones too")
 	f.BoolVar(&o.long, "long", false, "run the long measurements instead of the main ones")
 	f.BoolVar(&o.users, "users", false, "run the measurements with stored users instead, beside Mosquitto")
+	f.BoolVar(&o.loops, "loops", false, "run the measurements with several event loops instead, which the README shows")
 	f.BoolVar(&o.rest, "rest", false, "measure only the memory at rest; -write then renews only its rows")
 	f.IntVar(&o.storm, "storm", 0, "run only the reconnect storms, with this `number` of devices")
 	f.BoolVar(&o.write, "write", false, "put the results into the documents")
@@ -76,10 +78,10 @@ func parse(args []string, errs io.Writer) (o options, err error) {
 	if o.users {
 		o.brokers = []string{"mosquitto"}
 	}
-	if o.storm > 0 || o.rest { // the others take no part, so they need not be built
+	if o.storm > 0 || o.rest || (o.loops && o.write) { // the others take no part, so they need not be built
 		o.brokers = slices.DeleteFunc(o.brokers, func(name string) bool { return !slices.Contains(frontPeers, name) })
 	}
-	aboutLoads := o.storm != 0 || o.users || o.long || o.list || o.clusters != "" || o.json != "" || *run != ""
+	aboutLoads := o.storm != 0 || o.users || o.loops || o.long || o.list || o.clusters != "" || o.json != "" || *run != ""
 	switch {
 	case f.NArg() > 0:
 		return o, fmt.Errorf("unexpected argument %q", f.Arg(0))
@@ -91,6 +93,8 @@ func parse(args []string, errs io.Writer) (o options, err error) {
 		return o, errors.New("-rest works only with -rounds, -write, -dir and the choice of brokers")
 	case o.users && o.long:
 		return o, errors.New("choose either -users or -long")
+	case o.loops && (o.users || o.long || o.storm != 0):
+		return o, errors.New("-loops does not work with -users, -long or -storm")
 	case o.storm < 0 || (o.storm > 0 && (o.users || o.long || o.write || o.clusters != "")):
 		return o, errors.New("-storm takes a positive number, and does not work with -users, -long, -write or -clusters")
 	case o.devices != 0 && (o.devices < minDevices || o.devices > maxDevices):
@@ -123,7 +127,7 @@ func (o options) loads() []Load {
 		if o.run != nil {
 			return !o.run.MatchString(l.Name)
 		}
-		return l.Long != o.long || l.aboutUsers() != o.users
+		return l.Long != o.long || l.aboutUsers() != o.users || (l.Loops > 0) != o.loops
 	})
 }
 

@@ -28,6 +28,7 @@ func TestBadFlags(t *testing.T) {
 		{"-devices 600 -long", "-devices works only with"},
 		{"-storm 10 -long", "-storm takes"},
 		{"-storm 10 -write", "-storm takes"},
+		{"-loops -long", "-loops does not work with"},
 		{"-rest -long", "-rest works only with"},
 		{"-synced -1", "-synced takes"},
 		{"-synced 10 -long", "-synced takes"},

@@ -19,19 +19,16 @@ var frontRows = []frontRow{
 	{"loops-4-fleet-init-paced", "… its 99th percentile", "p99", inMilliseconds},
 	{"loops-4-fleet-init-paced", "median time until the PUBACK, with the history", "ack-p50", inMilliseconds},
 	{load: "loops-4-q1", title: "100 publishers at full speed: CPU time per message"},
-	{"quiet", "memory at rest", "resident", withUnit(" MiB")},
-	{"store-q1", "acknowledged messages lost in a crash", "lost-share", lostInCrash},
+	{"loops-4-quiet", "memory at rest", "resident", withUnit(" MiB")},
+	{"loops-4-store-q1", "acknowledged messages lost in a crash", "lost-share", lostInCrash},
 }
 
 // front is the table of the README, with two rivals.
-func (r *Report) front() string { return r.frontWith(frontRows) }
-
-// frontWith is that table with the selected rows.
-func (r *Report) frontWith(selected []frontRow) string {
+func (r *Report) front() string {
 	brokers := r.with(Product, Rival)
 	brokers = brokers[:min(len(brokers), 3)]
 	var rows [][]string
-	for _, row := range selected {
+	for _, row := range frontRows {
 		l := Load{Name: row.load}
 		rows = append(rows, across(brokers, func(b Broker) string {
 			if row.key == "" {

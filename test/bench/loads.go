@@ -79,19 +79,24 @@ func Loads() []Load {
 	}
 	return slices.Concat(fleetLoads(), deliveries(), []Load{
 		idle("idle", "10,000 idle connections, one subscription each", "connection", 10_000, 1, ""),
-		{
-			Name:  "store-q1",
-			Title: "messages of 256 B at QoS 1 for 1000 offline sessions",
-			Plan:  load.Plan{Load: load.Offline, Publishers: 10, Subscribers: 1000, Size: 256, QoS: 1, Window: 100},
-			Keep:  true, Trial: tryStore,
-			Figures: []Figure{{"rate", "acknowledged per second"}, {"lost-share", "acknowledged, and lost by `kill -9`, %"}},
-		},
+		stored(),
 		bridged(myelin),
 		bridged(mosquitto),
 		generated("init", "100 pairs, generated configuration", pairs(1, 256, 500)),
 		recorded(),
 		quiet(),
 	}, historyLoads(), loopLoads(), long, userLoads(), stormLoads(stormDevices))
+}
+
+// stored returns the load that kills the broker while it queues messages for offline sessions.
+func stored() Load {
+	return Load{
+		Name:  "store-q1",
+		Title: "messages of 256 B at QoS 1 for 1000 offline sessions",
+		Plan:  load.Plan{Load: load.Offline, Publishers: 10, Subscribers: 1000, Size: 256, QoS: 1, Window: 100},
+		Keep:  true, Trial: tryStore,
+		Figures: []Figure{{"rate", "acknowledged per second"}, {"lost-share", "acknowledged, and lost by `kill -9`, %"}},
+	}
 }
 
 // pairs returns the plan of 100 publishers with a subscriber each.

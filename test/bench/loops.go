@@ -37,6 +37,8 @@ func loopLoads() []Load {
 			saturated,
 			Load{Name: "fanout", Title: "64 B, 5 to 1000", Plan: fan(load.FanOut, 5, 1000, 1, 64, 10)},
 			Load{Name: "fanin", Title: "256 B, 1000 to 5", Plan: fan(load.FanIn, 1000, 5, 1, 256, 2)},
+			atRest(),
+			stored(),
 		),
 	)
 }
@@ -53,9 +55,9 @@ func withLoops(loops int, name, title string, loads ...Load) []Load {
 	return loads
 }
 
-// loops is the table of the loads that deliver messages with several event loops.
+// loops is the table of CPU times for a run of loopLoads.
 func (r *Report) loops() string {
-	loads := slices.DeleteFunc(slices.Clone(r.Loads), func(l Load) bool { return l.Loops == 0 || l.Plan.Load == "" })
+	loads := slices.DeleteFunc(slices.Clone(r.Loads), func(l Load) bool { return len(l.Figures) > 0 && !l.Fleet })
 	brokers := slices.DeleteFunc(r.with(Product, Rival, Earlier), func(b Broker) bool { return !slices.ContainsFunc(loads, b.runs) })
 	var rows [][]string
 	for _, l := range loads {

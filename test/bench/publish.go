@@ -14,8 +14,8 @@ import (
 // benchmarks is the document with all results.
 const benchmarks = "docs/reference/benchmarks.md"
 
-// Publish puts the results into the documents of the repository at root. The main run, the long one and that
-// with users each have their own sections.
+// Publish puts the results into the documents of the repository at root. The main run, the long one, that with
+// several loops and that with users each have their own sections.
 func (r *Report) Publish(root string) error {
 	r = r.forDocuments()
 	document := filepath.Join(root, benchmarks)
@@ -25,14 +25,17 @@ func (r *Report) Publish(root string) error {
 	if r.Loads[0].Long {
 		return replace(document, "long", r.others()+r.method())
 	}
+	if r.Loads[0].Loops > 0 {
+		return errors.Join(
+			replace(document, "loops", r.loops()+r.others()+r.method()),
+			replace(filepath.Join(root, "README.md"), "front", r.front()))
+	}
 	storms := r.only(func(l Load) bool { return l.Storm })
 	rest := r.only(func(l Load) bool { return !l.Storm })
 	return errors.Join(
 		replace(document, "summary", r.summary()),
 		replace(document, "details", rest.others()+r.rates()+r.method()),
 		replace(document, "storm", storms.others()),
-		replace(document, "loops", r.loops()),
-		replace(filepath.Join(root, "README.md"), "front", r.front()),
 		os.WriteFile(filepath.Join(root, "docs/images/benchmarks.svg"), []byte(r.chart()), 0o644))
 }
 

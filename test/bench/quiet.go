@@ -19,8 +19,8 @@ const (
 // quiet returns the load of a broker that idles, and is then visited by battery devices.
 func quiet() Load {
 	return Load{
-		Name: "quiet", Title: "4 loops, the generated configuration, mostly idle", Plan: load.Plan{Clients: 100},
-		Loops: usualLoops, Users: 1, Rules: true, Init: true, Keep: true, Trial: tryQuiet,
+		Name: "quiet", Title: "the generated configuration, mostly idle", Plan: load.Plan{Clients: 100},
+		Users: 1, Rules: true, Init: true, Keep: true, Trial: tryQuiet,
 		Figures: slices.Concat(memoryFigures, []Figure{
 			{"wakeups", "wake-ups a second without clients"},
 			{"sensor-cpu", "CPU time of a visit with a will, µs"},

@@ -149,7 +149,6 @@ func TestPublish(t *testing.T) {
 		"| CPU time of a delivery | Myelin | FlashMQ | slow |\n",
 		"| <large> | µs | 2.50 | 2 | failed |\n",
 		"| <large> | 1,500 | 99 % |\n")
-	contains(t, readDocument(t, root, "README.md"), "| with four event loops | Myelin | FlashMQ 1.2 | slow |\n")
 	var svg struct {
 		Texts []string `xml:"text"`
 	}
@@ -170,28 +169,28 @@ func TestPublish(t *testing.T) {
 func TestFrontSaysWhatACrashLoses(t *testing.T) {
 	r := Report{Brokers: []Broker{{Name: myelin, Role: Product}, {Name: "all"}, {Name: "some"}}}
 	for broker, share := range map[string]float64{myelin: 0, "all": 100, "some": 40} {
-		r.Results = append(r.Results, Result{Load: "store-q1", Broker: broker, Figures: figures{"lost-share": share}})
+		r.Results = append(r.Results, Result{Load: "loops-4-store-q1", Broker: broker, Figures: figures{"lost-share": share}})
 	}
 	contains(t, r.front(), "lost in a crash | none | all since the last save | 40 % |\n")
 }
 
 func TestFrontRowsAreMeasured(t *testing.T) {
-	loads := options{}.loads()
+	loads := options{loops: true}.loads()
 	for _, row := range frontRows {
 		isMeasured := slices.ContainsFunc(loads, func(l Load) bool {
 			hasFigure := slices.ContainsFunc(l.Figures, func(f Figure) bool { return f.Key == row.key })
 			return l.Name == row.load && (row.key == "" || hasFigure)
 		})
 		if !isMeasured {
-			t.Errorf("the main run has no load %s with the figure %q", row.load, row.key)
+			t.Errorf("the run with several loops has no load %s with the figure %q", row.load, row.key)
 		}
 	}
 }
 
-// TestPublishLoops checks that a load with several loops is in its own table, and not in the ranking.
+// TestPublishLoops checks that a load with several loops is in its own table and in the README.
 func TestPublishLoops(t *testing.T) {
 	r := sample()
-	r.Loads = append(r.Loads, loopLoads()...)
+	r.Loads = loopLoads()
 	r.Results = append(r.Results,
 		Result{Load: "loops-4-slow", Broker: myelin, Figures: figures{"cpu": 80}},
 		Result{Load: "loops-4-slow", Broker: flashMQ, Figures: figures{"cpu": 40}},
@@ -202,8 +201,9 @@ func TestPublishLoops(t *testing.T) {
 		t.Fatal(err)
 	}
 	const row = " 4 loops, 500 messages/s | 80 µs | 0.50× |"
-	contains(t, readDocument(t, root, document), row+"\n", "weakest results are *<large>*")
-	contains(t, readDocument(t, root, "README.md"), "CPU time per message | 20 µs | 1.5× |")
+	contains(t, readDocument(t, root, document), row+"\n")
+	contains(t, readDocument(t, root, "README.md"),
+		"| with four event loops | Myelin | FlashMQ 1.2 | slow |\n", "CPU time per message | 20 µs | 1.5× |")
 }
 
 func TestLaunchPassesTheLoops(t *testing.T) {

@@ -25,6 +25,7 @@ var memoryFigures = []Figure{
 func atRest() Load {
 	l := quiet()
 	l.Figures = memoryFigures
+	l.Aims = nil
 	l.Trial = (*trial).measureMemory
 	return l
 }
@@ -46,11 +47,7 @@ func (x *trial) measureMemory() error {
 
 // publishRest puts the results of atRest into the documents of the repository at root.
 func (r *Report) publishRest(root string) error {
-	r = r.forDocuments()
-	rows := slices.DeleteFunc(slices.Clone(frontRows), func(row frontRow) bool { return row.load != r.Loads[0].Name })
-	return errors.Join(
-		renewRows(filepath.Join(root, benchmarks), r.others(), 2),
-		renewRows(filepath.Join(root, "README.md"), r.frontWith(rows), 1))
+	return renewRows(filepath.Join(root, benchmarks), r.forDocuments().others(), 2)
 }
 
 // renewRows puts the rows of a table into the first table of a file that begins with the same columns. The first row
