@@ -33,7 +33,7 @@ func (b *Broker) sampleBacklogs() {
 	b.backlogs.next = now + int64(judge.BacklogPeriod)
 	before := b.backlogs.all()
 	trends := map[*session]judge.Trend{}
-	for key := range b.fullWindows.Range {
+	for key, window := range b.fullWindows.Range {
 		s := key.(*session)
 		if s.marks.Load()&markFullWindow == 0 {
 			continue
@@ -42,6 +42,7 @@ func (b *Broker) sampleBacklogs() {
 		if !isFull {
 			continue
 		}
+		sample.Moves = time.Duration(now-window.(*fullWindow).since.Load()) < judge.BacklogPeriod
 		trends[s] = before[s].With(sample, b.wall(now))
 		if trends[s].FallsBehind() && !before[s].FallsBehind() {
 			b.logFallingBehind(s, sample)

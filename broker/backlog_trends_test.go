@@ -72,7 +72,7 @@ func TestFallingBehindNamesWhatLimitsTheWindow(t *testing.T) {
 		o          func(*Options)
 		receiveMax uint16
 	}{
-		"the client's handler is too slow":       {func(*Options) {}, 0},
+		"check the client's handler":             {func(*Options) {}, 0},
 		"the client's Receive Maximum allows 3 ": {func(*Options) {}, 3},
 		"max_inflight allows 4 ":                 {func(o *Options) { o.MaxInflight = 4 }, 10},
 		"limits.default_inflight allows 5 ":      {func(o *Options) { o.DefaultInflight = 5 }, 0},
@@ -82,7 +82,7 @@ func TestFallingBehindNamesWhatLimitsTheWindow(t *testing.T) {
 			x.start()
 			p := x.connect(0, packet.Connect{ClientID: "backend", CleanStart: true, ReceiveMax: c.receiveMax})
 			p.subscribe("jobs", 1)
-			steadyReader{p, x}.play(time.Minute, 4, 1)
+			steadyReader{p, x}.play(time.Minute, 20, 1)
 			if got := x.stalls(); len(got) != 1 || !strings.Contains(got[0].Words().Usually, want) {
 				t.Errorf("got %+v, want the cause %q", got, want)
 			}

@@ -21,6 +21,7 @@ const minAgeStep = longPeriod / 2
 type Backlog struct {
 	Messages int
 	Age      time.Duration // of the oldest one
+	Moves    bool          // the subscriber has acknowledged a message within the last BacklogPeriod
 }
 
 // Trend follows the samples of one backlog for as long as the window stays full. The zero value has no samples.
@@ -67,10 +68,10 @@ func (t Trend) withLongPeriod(x Backlog) Trend {
 // then lasts for as long as the backlog grows.
 const outrunPeriods = 2
 
-// isOutrun reports whether a backlog has got longer and older from one sample to the next, although the subscriber has
-// moved on to newer messages.
+// isOutrun reports whether a backlog has got longer and older from one sample to the next, although the subscriber
+// acknowledges messages.
 func isOutrun(before, after Backlog) bool {
-	return after.Messages > before.Messages && after.Age > before.Age && after.Age < before.Age+BacklogPeriod
+	return after.Messages > before.Messages && after.Age > before.Age && after.Moves
 }
 
 // FallsBehind reports whether the subscriber acknowledges messages more slowly than they arrive.

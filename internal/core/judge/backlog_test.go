@@ -43,19 +43,22 @@ func TestTrendOfAStream(t *testing.T) {
 		name     string
 		messages []int // in each sample
 		seconds  []int // the age in each sample
+		moves    bool
 		want     bool
 	}{
-		{"outrun for two periods", []int{100, 200, 300}, []int{2, 4, 6}, true},
-		{"outrun for one period", []int{100, 200}, []int{2, 4}, false},
-		{"longer, but no older", []int{100, 200, 300}, []int{1, 1, 1}, false},
-		{"acknowledges nothing", []int{100, 200, 300}, []int{10, 20, 30}, false},
-		{"a burst that shrinks", []int{300, 200, 100}, []int{5, 14, 23}, false},
-		{"still grows, within the same second of age", []int{100, 200, 300, 310}, []int{2, 4, 6, 6}, true},
-		{"begins to catch up", []int{100, 200, 300, 299}, []int{2, 4, 6, 7}, false},
+		{"outrun for two periods", []int{100, 200, 300}, []int{2, 4, 6}, true, true},
+		{"outrun for one period", []int{100, 200}, []int{2, 4}, true, false},
+		{"longer, but no older", []int{100, 200, 300}, []int{1, 1, 1}, true, false},
+		{"acknowledges very little", []int{100, 200, 300}, []int{10, 20, 30}, true, true},
+		{"acknowledges nothing", []int{100, 200, 300}, []int{10, 20, 30}, false, false},
+		{"a burst that shrinks", []int{300, 200, 100}, []int{5, 14, 23}, true, false},
+		{"still grows, within the same second of age", []int{100, 200, 300, 310}, []int{2, 4, 6, 6}, true, true},
+		{"begins to catch up", []int{100, 200, 300, 299}, []int{2, 4, 6, 7}, true, false},
 	} {
 		var trend Trend
 		for i, messages := range c.messages {
-			trend = trend.With(Backlog{Messages: messages, Age: time.Duration(c.seconds[i]) * time.Second}, time.Unix(1e9, 0))
+			sample := Backlog{Messages: messages, Age: time.Duration(c.seconds[i]) * time.Second, Moves: c.moves}
+			trend = trend.With(sample, time.Unix(1e9, 0))
 		}
 		if got := trend.FallsBehind(); got != c.want {
 			t.Errorf("%s: got %t, want %t", c.name, got, c.want)

@@ -28,8 +28,8 @@ func (w Window) Cause() string {
 	case "": // a node of an earlier release has reported the finding
 		return tooSlow
 	case AutomaticWindow:
-		return "the client's handler is too slow: it is busy with " + allowed + ", and does not wait for the network; " +
-			"make it faster, or share its subscription"
+		return tooSlow + "; its window of " + allowed + " grows by itself if latency is the limit, " +
+			"so check the client's handler and the bandwidth of its link"
 	}
 	return tooSlow + "; " + string(w.Limit) + " allows " + allowed + ": " + WindowAdvice
 }

@@ -417,10 +417,19 @@ func (x *inquiry) backlog() {
 	}
 	if held {
 		x.Add(Some, DeliveryReason{
-			Reason: "waiting", Hint: acknowledge + x.windowHint(), Count: c.Queued,
+			Reason: "waiting", Hint: x.waitingHint(acknowledge), Count: c.Queued,
 			Text: phrase.Plural(c.Queued, "message is", "messages are") + " queued until the client acknowledges earlier ones",
 		})
 	}
+}
+
+// waitingHint returns the hint for messages behind a full window. blocked is the usual one. A client that is falling
+// behind is not blocked, and its finding already has the cause.
+func (x *inquiry) waitingHint(blocked string) string {
+	if slices.ContainsFunc(x.Findings, func(f judge.Finding) bool { return f.FallsBehind() }) {
+		return ""
+	}
+	return blocked + x.windowHint()
 }
 
 // windowHint names limits.default_inflight if that setting limits the subscriber.

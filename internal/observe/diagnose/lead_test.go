@@ -16,4 +16,8 @@ func TestASubscriberThatFallsBehindIsNotCalledBlocked(t *testing.T) {
 	if !strings.Contains(got.Text, "900 messages are waiting") || !strings.Contains(got.Hint, "limits.default_inflight") {
 		t.Errorf("got %+v, want the backlog, and a hint that names limits.default_inflight", got)
 	}
+	x := inquiry{Facts: &Facts{Findings: []judge.Finding{f}}}
+	if hint := x.waitingHint("the client is blocked"); hint != "" {
+		t.Errorf("its waiting messages have the hint %q, want none", hint)
+	}
 }
