@@ -4,7 +4,7 @@ import "time"
 
 // A burst ends, so a client with a small window only gets it late. A stream does not end, so a client whose window is
 // too small for it falls behind until its queue overflows. This file tells the two apart: a backlog comes from a stream
-// if new messages keep replacing those that leave it.
+// if new messages keep arriving at least as fast as the others leave.
 
 const (
 	// streamPeriod is the shortest time over which the arrivals are counted.
@@ -16,38 +16,38 @@ const (
 
 // stream follows the backlog of one client. The zero value has seen none.
 type stream struct {
-	refills int   // the periods in which the current backlog was refilled, up to streamPeriods
+	refills int   // the periods at whose end the current backlog was at least as long as at any earlier end
+	peak    int   // its length at the end of the latest of them
+	window  int   // the size that the stream has needed, or 0
 	seenAt  int64 // when the client last had enough messages in flight for a stream, in Unix nanoseconds
 
 	// The current period.
-	began    int64 // in Unix nanoseconds; 0 before the first round
-	backlog  int   // at its beginning
-	finished int
-	waited   time.Duration // with a full window
+	began  int64         // in Unix nanoseconds; 0 before the first round
+	waited time.Duration // with a full window
 }
 
 // after returns the state after a round, which has ended at the time now with this backlog.
 func (s stream) after(r round, backlog int, now int64) stream {
-	if s.isSteady() {
-		return s
-	}
 	if s.began == 0 {
 		s.began = now - int64(r.elapsed)
 	}
-	s.finished += r.finished
 	s.waited += r.elapsed
 	length := time.Duration(now - s.began)
 	if length < streamPeriod {
 		return s
 	}
-	arrived := backlog - s.backlog + s.finished
 	switch {
 	case s.waited < length*9/10: // the client has caught up meanwhile
 		s.refills = 0
-	case 2*arrived >= s.finished:
+		s.peak = 0
+	case backlog >= s.peak:
 		s.refills++
+		s.peak = backlog
 	}
-	return stream{refills: s.refills, seenAt: now, began: now, backlog: backlog}
+	s.seenAt = now
+	s.began = now
+	s.waited = 0
+	return s
 }
 
 // with returns the state after the client had so many messages in flight. A stream has ended once half of the first
@@ -62,5 +62,5 @@ func (s stream) with(inFlight int, now int64) stream {
 	return s
 }
 
-// isSteady reports whether a stream has filled the client's window, and still goes on.
-func (s stream) isSteady() bool { return s.refills == streamPeriods }
+// isSteady reports whether the current backlog comes from a stream.
+func (s stream) isSteady() bool { return s.refills >= streamPeriods }
