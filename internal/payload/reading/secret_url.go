@@ -10,10 +10,9 @@ import (
 // These patterns apply to a URL from the colon after its scheme. Both allow for the escapes of JSON.
 var (
 	// userPassword takes the last @, because people do not escape the ones in their passwords.
-	userPassword = regexp.MustCompile(`(:(?:\\?/){2}[^/\\?#:\[<>]*:)((?:[^/\\]|\\u)+)@`)
-	// portAndRest matches what only looks like a password, as in http://host:80?to=a@example.com, or in a row of CSV
-	// such as http://host:80,a@example.com.
-	portAndRest   = regexp.MustCompile(`^\d{1,5}([,;'<>]|[?#].*=)`)
+	userPassword = regexp.MustCompile(`(:(?:\\?/){2}[^/\\?#:\[]*:)((?:[^/\\]|\\u)+)@`)
+	// portAndRest matches what only looks like a password, as in http://host:80?to=a@example.com.
+	portAndRest   = regexp.MustCompile(`^\d+[?#,;].*=`)
 	queryPassword = regexp.MustCompile(`(?i)((?:[?&_]|\\u0026)(?:password|passwd|passphrase|pwd|psk)=|(?:[?&]|\\u0026)pass=)[^&#\\]+`)
 )
 
