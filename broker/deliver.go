@@ -64,6 +64,9 @@ func (f *sendOptions) slotFor(p *packet.Publish) *qos.Slot {
 // returns false if the session has no connection, or if its client may not read the messages.
 func (w *worker) deliver(sub *route.Sub[*session], m *publication, group uint32) (ok bool) {
 	f := sendOptions{copies: m.copies, kind: m.kind, subID: sub.ID, group: group}
+	if m.entry != nil && m.entry.Overlaps != nil {
+		f.subIDs = m.entry.SeveralIDs(sub)
+	}
 	f.qos, f.flags = sendsWith(sub, m.msg, group)
 	notStored := m.bypass || (m.oversized && f.qos > 0)
 	f.bypass = notStored && group == 0 && w.viaStore(sub, m.msg)
@@ -103,7 +106,7 @@ func (w *worker) deliverLocked(s lockedSession, out *outgoing, f *sendOptions, t
 		return false
 	}
 	before := w.counts.Out[packet.PUBLISH]
-	mayWait := s.io != nil && (s.held != nil || f.bypass || (f.qos == 0 && s.store != nil))
+	mayWait := s.io != nil && (s.held != nil || f.bypass || (f.qos == 0 && (s.store != nil || p.Retain())))
 	held := mayWait && w.hold(s, p, f, tail)
 	switch {
 	case held:

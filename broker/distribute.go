@@ -288,7 +288,9 @@ func (w *worker) addTarget(sub *route.Sub[*session], m *publication) {
 	}
 	for i := range copies {
 		if w.viaStore(&copies[i], m.msg) {
-			m.to.targets = append(m.to.targets, targetOf(&copies[i], m.msg, 0))
+			t := targetOf(&copies[i], m.msg, 0)
+			t.SubIDs = m.entry.SeveralIDs(&copies[i])
+			m.to.targets = append(m.to.targets, t)
 		}
 	}
 }
@@ -357,9 +359,6 @@ func (w *worker) deliverCopy(sub *route.Sub[*session], m *publication) bool {
 	}
 	if stored && !ok && !sub.To.ended() && w.mayRead(sub.To, m.msg.Topic(), m.readers) {
 		w.b.recordDrop(sub.To, m.msg, DropDiskFull)
-	}
-	if !ok && !stored && sub.Opts&route.Forward != 0 && sub.To.ClientID() == store.LeafID {
-		w.b.recordLeafOffline(sub.To, m)
 	}
 	return ok
 }

@@ -47,6 +47,10 @@ func (w *worker) hold(s lockedSession, p *packet.Publish, f *sendOptions, tail u
 	if f.qos > 0 && f.group != 0 { // another member of the group may have to take the message
 		return false
 	}
+	isState := f.qos == 0 && p.Retain()
+	if s.held != nil && f.qos == 0 && !isState && !f.bypass && s.held.MayPass(p) {
+		return false
+	}
 	if s.held != nil && !w.canHold(s.session, p, f.qos) {
 		if f.bypass && f.qos == 0 && s.store.Tail() != 0 { // the message must not overtake the queue that it belongs in
 			s.lose(p, DropDiskFull)
@@ -61,7 +65,8 @@ func (w *worker) hold(s lockedSession, p *packet.Publish, f *sendOptions, tail u
 		tail = min(tail, state.StoreTail())
 	}
 	followsStore := tail != 0 && (f.bypass || !state.WindowFull())
-	if s.held == nil && !followsStore && !state.AwaitsStore() {
+	parks := isState && held.MustPark(state, s.out.Send.Room(), tail != 0)
+	if s.held == nil && !followsStore && !parks && !state.AwaitsStore() {
 		return false
 	}
 	if f.qos == 0 && !f.burst && w.isSlow(s.session, s.io.Queued()) { // the caller drops the message
@@ -71,8 +76,11 @@ func (w *worker) hold(s lockedSession, p *packet.Publish, f *sendOptions, tail u
 	options := *f
 	options.burst = true
 	s.ensureHeld().AddDirect(held.Direct[sendOptions]{
-		Msg: kept, Tail: tail, Options: options, SubIDs: f.subIDs, SubID: f.subID, QoS: f.qos, Bypass: f.bypass,
+		Msg: kept, Tail: tail, Options: options, SubIDs: f.subIDs, SubID: f.subID, QoS: f.qos, Bypass: f.bypass, Parks: parks,
 	})
+	if parks { // the older messages with QoS 0 need not wait for the window to fill
+		w.releaseHeld(s, true)
+	}
 	return true
 }
 

@@ -268,6 +268,8 @@ func (p *Publish) Expiry() (sec uint32, ok bool) { return p.expiry, p.expiryAt !
 // Left returns the seconds that remain of the message's Message Expiry Interval, and whether the message has expired.
 // The argument is the current time in seconds, on the same clock that was passed to Keep. A message without an interval
 // never expires, and yields 0, false. If the clock is set back, the result is at most the original interval.
+//
+// The message may have arrived at the end of its first second, so it expires up to a second late, and never early.
 func (p *Publish) Left(now uint32) (sec uint32, expired bool) {
 	if p.expiryAt == 0 {
 		return 0, false
@@ -276,10 +278,10 @@ func (p *Publish) Left(now uint32) (sec uint32, expired bool) {
 	if now > p.At {
 		waited = now - p.At
 	}
-	if waited >= p.expiry {
+	if waited > p.expiry || p.expiry == 0 {
 		return 0, true // [MQTT-3.3.2-5]
 	}
-	return p.expiry - waited, false // [MQTT-3.3.2-6]
+	return max(p.expiry-waited, 1), false // [MQTT-3.3.2-6]
 }
 
 // HasSubID reports whether the packet has a Subscription Identifier, which a client must not send. [MQTT-3.3.4-6]

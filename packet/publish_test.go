@@ -213,7 +213,7 @@ func TestLeft(t *testing.T) {
 		sec     uint32
 		expired bool
 	}{
-		{with, 1000, 60, false}, {with, 1059, 1, false}, {with, 1060, 0, true}, {with, 5000, 0, true},
+		{with, 1000, 60, false}, {with, 1059, 1, false}, {with, 1060, 1, false}, {with, 1061, 0, true}, {with, 5000, 0, true},
 		{with, 900, 60, false}, // the clock was set back
 		{none, 1000, 0, true},
 		{publish(t, V5, `30 {"a" {02 ffffffff}}`).Keep(0), 0xFFFFFFFE, 1, false},

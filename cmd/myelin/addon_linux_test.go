@@ -52,7 +52,11 @@ func TestAddOn(t *testing.T) {
 	start := func(token, want string, more ...func()) (core, addOns mqttLogin) {
 		t.Helper()
 		var stop func()
-		await, stop = startAddOn(t, append(env, "SUPERVISOR_TOKEN="+token))
+		withToken := env
+		if token != "" {
+			withToken = append(env, "SUPERVISOR_TOKEN="+token)
+		}
+		await, stop = startAddOn(t, withToken)
 		defer stop()
 		await(want)
 		for _, f := range more {
@@ -85,6 +89,7 @@ func TestAddOn(t *testing.T) {
 
 	core, addOns := start("token", "have their logins", device("mqtt", "old: pass", true), device("mqtt", "guess", false))
 	start("wrong", "did not get their logins", device("mqtt", "old: pass", false)) // the broker serves nevertheless
+	start("", "did not get their logins")
 
 	// The file of an earlier version stays, and lets no user of Home Assistant in.
 	file := filepath.Join(root, "config/myelin.yaml")

@@ -107,16 +107,16 @@ func (b *batcher) refused(ctx context.Context, h *held, why error) {
 // endRound reports the last refusal in the forward's status, pauses, and starts the next round.
 func (b *batcher) endRound(ctx context.Context) error {
 	failure := b.blame.round.failure
-	suspectsFirst := b.batch[0].strikes > 0 || mayConcernMessage(failure)
 	switch {
 	case failure == nil: // nothing has been refused since the last success or pause
 	case b.blame.destinationWorks(b.batch):
+		b.showFirst()
 		b.Trouble(failure)
-	case suspectsFirst && fault.Of(failure)[0].Hint == "" && len(b.batch) == 1:
+	case fault.Of(failure)[0].Hint == "" && len(b.batch) == 1:
 		b.stall(fault.WithHint(failure, "the next message shows whether this one or the destination is at fault; "+
-			b.command("skip")+" sets it aside now"), true)
+			b.command("skip")+" sets it aside now"))
 	default:
-		b.stall(failure, suspectsFirst)
+		b.stall(failure)
 	}
 	pause := b.backoff.next(failure)
 	if failure != nil {

@@ -20,9 +20,9 @@ func TestSkipConcernsTheStuckMessage(t *testing.T) {
 		must(t, s.Apply([]Spec{refusing}))
 		stuckAt := func(payload string) (id string) {
 			wait.Until(t, "the stuck message "+payload, func() bool {
-				m := s.status().Stuck
+				m := s.status().First
 				if m != nil && string(m.Payload) == payload {
-					id = QueuedID(m)
+					id = QueuedID(&m.Message)
 				}
 				return id != ""
 			})
@@ -41,7 +41,7 @@ func TestSkipConcernsTheStuckMessage(t *testing.T) {
 			t.Errorf("got the reason %q, want the destination's error", skipped.Reason)
 		}
 		wait.Until(t, "two dead letters", func() bool { return s.status().Rejected == 2 && s.status().Backlog == 0 })
-		if x := s.status(); x.Stuck != nil || skipped.Message.Topic != "a/2" {
+		if x := s.status(); x.First != nil || skipped.Message.Topic != "a/2" {
 			t.Errorf("got %+v after skipping %s, want no stuck message after a/2", x, skipped.Message.Topic)
 		}
 	})
@@ -80,19 +80,36 @@ func TestDiscardConcernsWhatWasSeen(t *testing.T) {
 	})
 }
 
-func TestNoMessageIsStuckWhileTheDestinationIsAtFault(t *testing.T) {
-	eachShape(t, func(t *testing.T, s *site, _ *destination) {
-		must(t, s.Apply([]Spec{{Name: "sink", Filters: Patient([]string{"a/#"}), Work: func(ctx context.Context, q *Queue) error {
-			return q.Batches(ctx, BatchOptions{LookAhead: true}, func(context.Context, Batch) error {
-				return Transient(errors.New("401"), "401")
+func TestTheFirstMessageIsOfferedAndBlamedOnlyWithEvidence(t *testing.T) {
+	for name, x := range map[string]struct {
+		failure            error
+		isOffered, isStuck bool
+	}{
+		"outage":      {Transient(errors.New("500"), "500"), true, false},
+		"no server":   {errors.New("connection refused"), false, false},
+		"bad message": {Refusal(errors.New("400")), true, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			eachShape(t, func(t *testing.T, s *site, _ *destination) {
+				must(t, s.Apply([]Spec{{Name: "sink", Filters: Patient([]string{"a/#"}), Work: func(ctx context.Context, q *Queue) error {
+					return q.Batches(ctx, BatchOptions{LookAhead: true, Messages: 1}, func(_ context.Context, b Batch) error {
+						if x.isStuck && string(b.Messages()[0].Payload) == "2" {
+							return nil
+						}
+						return x.failure
+					})
+				}}}))
+				s.publish(1, "1 2")
+				wait.Until(t, "the first message", func() bool {
+					status := s.status()
+					if !x.isOffered {
+						return status.State == Waiting && status.First == nil
+					}
+					return status.First != nil && status.First.IsStuck == x.isStuck && string(status.First.Payload) == "1"
+				})
 			})
-		}}}))
-		s.publish(1, "1")
-		wait.Until(t, "the outage", func() bool { return s.status().State == Waiting })
-		if m := s.status().Stuck; m != nil {
-			t.Errorf("got the stuck message %s, want none", m.Topic)
-		}
-	})
+		})
+	}
 }
 
 func TestEveryDeadLetterCanBeListed(t *testing.T) {

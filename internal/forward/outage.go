@@ -4,8 +4,6 @@ import (
 	"errors"
 	"slices"
 	"time"
-
-	"github.com/myelin-mqtt/myelin/internal/base/retry"
 )
 
 // An error that is not about the message, such as a timeout or the status 502, usually passes by itself. Test messages
@@ -38,12 +36,6 @@ func (t transient) Unwrap() error { return t.error }
 func IsRateLimit(err error) bool {
 	t, ok := errors.AsType[transient](err)
 	return ok && t.code == RateLimited
-}
-
-// mayConcernMessage reports whether a refusal may be about the message, so that skipping that message could help.
-func mayConcernMessage(refusal error) bool {
-	_, isTransient := errors.AsType[transient](refusal)
-	return !isTransient && retry.Requested(refusal) == 0
 }
 
 // WaitsAfter reports whether all messages will wait in order if the current write fails with err. Only the write

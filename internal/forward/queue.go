@@ -31,8 +31,8 @@ type Queue struct {
 	report
 	handover handover
 	intake   intake
-	batching *batcher                // while Batches runs; only its goroutine uses the field
-	stuckAt  atomic.Pointer[Message] // see Status.Stuck
+	batching *batcher                     // while Batches runs; only its goroutine uses the field
+	first    atomic.Pointer[FirstMessage] // see Status.First
 
 	mu        sync.Mutex // held while the session is changed
 	connected bool

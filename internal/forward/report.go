@@ -3,7 +3,6 @@ package forward
 import (
 	"log/slog"
 	"maps"
-	"math"
 	"strings"
 	"sync"
 	"time"
@@ -40,11 +39,11 @@ type Status struct {
 	ErrorAt                 time.Time
 	Backlog                 int // messages that the destination has not acknowledged
 	BacklogBytes, MaxQueued int64
-	Oldest                  time.Time // when the oldest of them arrived; zero: none waits
-	Stuck                   *Message  // the first of them, while a sink waits because its destination refuses that
-	Holds                   bool      // see Spec.Holds
-	Rejected                int       // messages that are set aside
-	Forwarded, Received     uint64    // to the destination, and from it
+	Oldest                  time.Time     // when the oldest of them arrived; zero: none waits
+	First                   *FirstMessage // the first of them, while the destination of a sink does not accept it
+	Holds                   bool          // see Spec.Holds
+	Rejected                int           // messages that are set aside
+	Forwarded, Received     uint64        // to the destination, and from it
 	Retries                 uint64
 	UnsetClocks             uint64            // readings that were written with the time of their arrival
 	Drops                   map[string]uint64 // by reason
@@ -54,8 +53,11 @@ type Status struct {
 	Remark                  string            // what may be intended, but may also be a mistake
 }
 
-// Limited reports whether MaxQueued applies. A leaf has no limit of its own.
-func (s *Status) Limited() bool { return s.MaxQueued < math.MaxInt64 && s.State != Removed }
+// FirstMessage is the message at which a sink waits.
+type FirstMessage struct {
+	Message
+	IsStuck bool // a later message has got through, so the fault is not the destination's
+}
 
 // report collects the status and the counters that a worker reports. mu guards the fields below it.
 type report struct {
@@ -159,9 +161,6 @@ func (r *report) Forwarded(n int) {
 	})
 }
 
-// DropOffline is the key in Status.Drops for the QoS 0 messages that a leaf drops during an outage.
-const DropOffline = "offline"
-
 // Reasons in Status.Drops for messages that the destination does not need.
 const (
 	AlreadyWritten = "already_written"
@@ -258,9 +257,7 @@ func (q *Queue) Status() (s Status) {
 	if s.Backlog = main.Queued + main.Inflight; s.Backlog > 0 {
 		s.Oldest = q.session.Oldest()
 	}
-	if s.State == Waiting {
-		s.Stuck = q.stuckAt.Load()
-	}
+	s.First = q.first.Load()
 	s.Node = main.Node
 	s.BacklogBytes = main.Bytes
 	s.Rejected = aside.Queued + aside.Inflight
@@ -291,7 +288,7 @@ func (q *Queue) noticeDrops() map[string]uint64 {
 	drops := q.brokerDrops()
 	q.update(func(*Status) {
 		for why, n := range drops {
-			if n > q.lost[why] && why != DropOffline { // or each brief outage of a leaf would raise an alert
+			if n > q.lost[why] {
 				q.lost[why] = n
 				q.noteDrop(why)
 			}

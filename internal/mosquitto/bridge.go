@@ -207,6 +207,9 @@ func (c *conversion) bridgeClientID(b *connection, o Options) string {
 		c.note(at, "`client_id` is %s, as in Mosquitto on this machine. Change it if Mosquitto runs on another one or in a container", id)
 	}
 	b.set("client_id", strconv.Quote(id), at)
+	if !b.own.is("cleansession") {
+		b.set("expect_session", "true", at)
+	}
 	return id
 }
 

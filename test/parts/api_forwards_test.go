@@ -98,7 +98,7 @@ func TestForwardOperations(t *testing.T) {
 	w.Refused(http.StatusConflict, "forward-skip", sink)
 	answer.Store(new(forward.Refusal(errors.New("400"))))
 	must[api.Done](w, "publish", params{"topic": "home/a", "payload": "fourth"})
-	id := await(func(f forwards.Forward) bool { return f.Stuck != nil }).Stuck.ID
+	id := await(func(f forwards.Forward) bool { return f.First != nil }).First.ID
 	if note := must[forwards.ForwardList](w, "forwards", nil).Note(); !strings.Contains(note, ": fourth") || !strings.Contains(note, id) {
 		t.Errorf("got the note %q, want the stuck message and its ID", note)
 	}

@@ -72,12 +72,12 @@ func TestDoubtfulRolesAreNamed(t *testing.T) {
 	imported := must[users.Import](w, "access-import", params{"file": `{"role":"b","rules":` + rules + "}"})
 	set := must[users.RoleChange](w, "role-set", params{"role": "b", "rules": rules, "dry_run": true})
 	_, err := call[users.RoleChange](w, "role-set", params{"role": "a", "rules": rules})
-	if err == nil || !strings.Contains(err.Error(), "unknown placeholder") {
+	if err == nil || !strings.Contains(err.Error(), "${username}") {
 		t.Errorf("a new role: got %v, want a refusal that names the placeholder", err)
 	}
 	for _, got := range [][]string{set.Warnings, imported.Warnings} {
 		text := strings.Join(got, "\n")
-		for _, want := range []string{"rule 1: the denial has the unknown placeholder ${username}", "has a *", "because rule 2 allows"} {
+		for _, want := range []string{"also denies c/+/config", "also denies secret/#", "because rule 2 allows"} {
 			if len(got) != 3 || !strings.Contains(text, want) {
 				t.Errorf("got %q, want three warnings, and one with %q", got, want)
 			}

@@ -19,7 +19,7 @@ func TestLeaf(t *testing.T) {
 		t.Errorf("without a leaf: %v", err)
 	}
 	w := newWorld(t, func(p *parts.APIs, b *broker.Broker) {
-		p.Forwards.Leaf = bridge.Leaf{Name: "oslo", Out: []string{"kept"}}.Link(bridge.Environment{Broker: b})
+		p.Forwards.Leaf = bridge.Leaf{Name: "oslo", Out: []string{"kept"}, MaxQueued: 1 << 20}.Link(bridge.Environment{Broker: b})
 		spec := p.Forwards.Leaf.Spec()
 		session := privileged.Of(b).Forward(spec.SessionID)
 		err := errors.Join(session.Reserve(spec.MaxQueued), session.Subscribe(t.Context(), spec.Filters))

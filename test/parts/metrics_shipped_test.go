@@ -3,7 +3,6 @@ package parts_test
 import (
 	"encoding/json"
 	"fmt"
-	"math"
 	"os"
 	"regexp"
 	"slices"
@@ -14,8 +13,6 @@ import (
 	dto "github.com/prometheus/client_model/go"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/myelin-mqtt/myelin/internal/forward"
-	"github.com/myelin-mqtt/myelin/internal/parts/forwards"
 	"github.com/myelin-mqtt/myelin/internal/server/metrics"
 	"github.com/myelin-mqtt/myelin/test/parts"
 )
@@ -81,15 +78,6 @@ func TestRules(t *testing.T) {
 				t.Errorf("invalid expression in the alert %s: %s", r.Alert, fault)
 			}
 		}
-	}
-}
-
-func TestForwardWithoutLimit(t *testing.T) {
-	all := gather(t, func(s *metrics.Scrape) {
-		forwards.AddMetrics(s, []forward.Status{{Name: "leaf", MaxQueued: math.MaxInt64}, {Name: "db", MaxQueued: 1 << 20}})
-	})
-	if got := values(all["myelin_forward_max_queued_bytes"], "forward"); len(got) != 1 || got[0] != "db" {
-		t.Errorf("these have a limit: %q", got)
 	}
 }
 

@@ -88,7 +88,7 @@ func (m *model) publish() {
 	if m.r.IntN(4) == 0 {
 		sec := uint32(m.r.IntN(5))
 		opts = append(opts, expiry(sec))
-		w.until = m.now + sec
+		w.until = m.now + sec + min(sec, 1) // never early
 	}
 	isRetained := m.r.IntN(5) == 0
 	if isRetained {

@@ -137,8 +137,9 @@ func (x *trio) Publish(m *packet.Publish, to []store.Target, from store.Inbound,
 		from.From = s.handle
 	}
 	defer x.settle(e)
-	expiry, expires := m.Expiry()
-	m = publishOf(packet.Message{Topic: name, Payload: m.Payload(), QoS: 2, Retain: m.Retain(), Expiry: m.At + expiry, HasExpiry: expires})
+	_, expires := m.Expiry()
+	expiry := sess.Deadline(m) - 1 // the cluster's clock stays at 0
+	m = publishOf(packet.Message{Topic: name, Payload: m.Payload(), QoS: 2, Retain: m.Retain(), Expiry: expiry, HasExpiry: expires})
 	return e.Publish(m, nil, from, completion(func(err error) {
 		if err == store.ErrUnmatched {
 			err = nil

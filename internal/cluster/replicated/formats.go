@@ -24,14 +24,15 @@ const (
 	format13 = 13 // large records in parts, and the password hashes of EMQX
 	format14 = 14 // quotas, withdrawals, removed devices, and byte counts in presence messages
 	format15 = 15 // tracked messages, one copy for each subscription identifier, a retained margin, and a field for roles
+	format16 = 16 // a limit on the copies for one session
 
 	// format is the newest format.
-	format = format15
+	format = format16
 	// oldestServedFormat is the oldest format in which a node accepts clients. It only replays the formats before that.
 	oldestServedFormat = format13
 )
 
-var knownFormats = []uint8{format1, format5, format7, format9, format11, format13, format14, format15}
+var knownFormats = []uint8{format1, format5, format7, format9, format11, format13, format14, format15, format16}
 
 // checkFormat returns an error unless this program can replay the format.
 func checkFormat(found uint8) error {
@@ -168,6 +169,11 @@ func (st *state) hasRetainedMargin() bool { return st.format >= format15 }
 
 // tracksMessages reports whether the state has a ledger of tracked messages. See state_outcomes.go.
 func (st *state) tracksMessages() bool { return st.format >= format15 }
+
+// Since format 16.
+
+// limitsCopies reports whether the last of a session's copies takes all remaining subscription identifiers.
+func (st *state) limitsCopies() bool { return st.format >= format16 }
 
 // adaptToFormat changes a connection so that all nodes can read its record.
 func (e *Engine) adaptToFormat(c *store.Connection) {

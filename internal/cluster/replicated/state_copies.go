@@ -30,9 +30,13 @@ func (st *state) appendCopies(all []messageCopy, m *routed, sub *route.Sub[*subs
 		return append(all, m.combinedCopy(union, own))
 	case copies == nil:
 		return append(all, m.copyFor(union))
+	case !st.limitsCopies():
+		copies = m.Overlaps[union.To].PerID(own)
 	}
 	for i := range copies {
-		all = append(all, m.copyFor(&copies[i]))
+		c := m.copyFor(&copies[i])
+		c.options.subIDs = m.SeveralIDs(&copies[i])
+		all = append(all, c)
 	}
 	return all
 }

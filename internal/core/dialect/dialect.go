@@ -1,5 +1,5 @@
 // Package dialect recognizes the topic prefixes with which EMQX extends MQTT. Myelin refuses them, and the log and
-// `myelin ctl why` suggest alternatives.
+// `myelin ctl why` suggest alternatives. It also recognizes filters in the syntax of other programs; see protecting.go.
 package dialect
 
 import "strings"

@@ -2,6 +2,7 @@
 // publisher or later from the store, and a Queue holds a message back that would overtake an older message:
 //
 //   - A direct message with QoS 0 waits for older stored messages, as long as the client's window has room for them.
+//   - If it was published with RETAIN, it waits for all older messages; see states.go.
 //   - A message that a full disk or its size keeps out of the store waits for all stored messages.
 //   - A stored message with QoS 0 waits for older messages with QoS 1 or 2 that are queued in memory.
 //   - After a SUBSCRIBE, new messages wait for the retained messages; see retained.go.
@@ -48,6 +49,9 @@ type Direct[O any] struct {
 	// Bypass means that the message belongs in the store, which could not take it.
 	Bypass bool
 
+	// Parks means that the message is a state which has to wait for acknowledgements; see MustPark.
+	Parks bool
+
 	// waitsForWindow keeps a message behind older messages even while the window is full.
 	waitsForWindow bool
 }
@@ -83,6 +87,8 @@ type Queue[O any] struct {
 	found       bool // the broker has found at least one retained message
 	replays     int  // the retained messages that were queued in the store, and that the store has yet to return
 	updates     updatesByTopic
+
+	parked parked
 }
 
 // memoryOf estimates the memory that a held message takes.
@@ -98,7 +104,7 @@ func (q *Queue[O]) AddDirect(d Direct[O]) {
 	d.Tail = max(d.Tail, q.reached)
 	if d.QoS == 0 {
 		updatesRetained := q.forRetained && d.Msg.Retain()
-		d.waitsForWindow = d.Bypass || updatesRetained
+		d.waitsForWindow = d.Bypass || updatesRetained || d.Parks
 	} else {
 		d.waitsForWindow = d.Bypass
 		q.reliable++
@@ -107,6 +113,7 @@ func (q *Queue[O]) AddDirect(d Direct[O]) {
 	if q.forRetained {
 		q.updates.add(update{message: d.Msg, place: uint64(q.popped + len(q.direct)), tail: d.Tail, subIDs: d.SubIDs, subID: d.SubID})
 	}
+	q.parked.add(d.Msg, d.Parks, d.Bypass)
 	q.direct = append(q.direct, d)
 	q.countMemory(d.Msg)
 }
@@ -132,7 +139,7 @@ func (q *Queue[O]) OfferStored(s Session, d *store.Delivery, now uint32) (isHeld
 	if d.QoS > 0 && d.Flags&qos.Shared != 0 { // another member of the group may have to take the message
 		return false
 	}
-	followsDirect := q.reliable > 0 && q.direct[0].Tail <= d.LSN
+	followsDirect := q.reliable+q.parked.states > 0 && q.direct[0].Tail <= d.LSN
 	if !forRetained && !followsDirect && len(q.stored) == 0 && !wouldOvertake(s, d) {
 		return false
 	}
@@ -186,7 +193,7 @@ func (q *Queue[O]) followsStored(s Session, d *Direct[O], idle bool) bool {
 		return false
 	}
 	// A client that acknowledges nothing still gets its messages with QoS 0.
-	return d.waitsForWindow || !s.WindowFull()
+	return d.waitsForWindow || (!s.WindowFull() && (q.parked.states == 0 || d.QoS > 0))
 }
 
 // Oldest returns the source of the oldest message, even if that message should wait.
@@ -213,6 +220,7 @@ func (q *Queue[O]) PopDirect() Direct[O] {
 
 func (q *Queue[O]) uncount(d *Direct[O]) {
 	q.bytes -= memoryOf(d.Msg)
+	q.parked.remove(d.Parks)
 	if d.QoS > 0 {
 		q.reliable--
 		q.reliableBytes -= int(store.MessageSize(d.Msg))

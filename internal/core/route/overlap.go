@@ -9,6 +9,9 @@ import (
 // [MQTT-3.3.4-5]. MQTT also allows one copy with all identifiers, but Node-RED ignores such a packet, and libmosquitto
 // disconnects.
 
+// maxCopies limits the copies of a message for one session. The last one has the remaining identifiers.
+const maxCopies = 16
+
 // Overlap holds the matching subscriptions of one session, if they have identifiers or disagree about NoLocal.
 type Overlap[T comparable] struct {
 	subs []Sub[T] // sorted by identifier
@@ -18,8 +21,10 @@ type Overlap[T comparable] struct {
 
 // delivery says how a session gets a message for some of its subscriptions.
 type delivery[T comparable] struct {
-	union  *Sub[T]  // nil if there are no subscriptions
-	copies []Sub[T] // one for each identifier; nil unless there are several
+	union   *Sub[T]  // nil if there are no subscriptions
+	perID   []Sub[T] // one for each identifier; nil unless there are several
+	copies  []Sub[T] // perID, limited to maxCopies
+	lastIDs []uint32 // of the last copy, if it has several
 }
 
 // finish computes the deliveries. The result does not depend on the order in which the subscriptions were found.
@@ -53,7 +58,17 @@ func deliveryFor[T comparable](subs []Sub[T]) delivery[T] {
 	if len(copies) == 1 {
 		copies = nil
 	}
-	return delivery[T]{&all, copies}
+	d := delivery[T]{union: &all, perID: copies, copies: copies}
+	if len(copies) > maxCopies {
+		d.copies = slices.Clone(copies[:maxCopies])
+		last := &d.copies[maxCopies-1]
+		for _, s := range copies[maxCopies-1:] {
+			union(last, s)
+			d.lastIDs = append(d.lastIDs, s.ID)
+		}
+		last.ID = 0
+	}
+	return d
 }
 
 // union combines two subscriptions of the same session.
@@ -77,6 +92,31 @@ func (o *Overlap[T]) IDs(own bool) (ids []uint32) {
 		}
 	}
 	return ids
+}
+
+// PerID is like the copies of Result.For, without their limit. o may be nil.
+func (o *Overlap[T]) PerID(own bool) []Sub[T] {
+	switch {
+	case o == nil:
+		return nil
+	case own:
+		return o.own.perID
+	}
+	return o.all.perID
+}
+
+// SeveralIDs returns the identifiers of a copy from For if it has more than one, and otherwise nil.
+func (r *Result[T]) SeveralIDs(sub *Sub[T]) *[]uint32 {
+	if r.Overlaps == nil || r.Overlaps[sub.To] == nil {
+		return nil
+	}
+	o := r.Overlaps[sub.To]
+	for _, d := range []*delivery[T]{&o.all, &o.own} {
+		if d.lastIDs != nil && sub == &d.copies[maxCopies-1] {
+			return &d.lastIDs
+		}
+	}
+	return nil
 }
 
 // FurtherCopies returns the most copies beyond the first that one session gets for its unshared subscriptions.

@@ -56,7 +56,11 @@ func Deadline(m *packet.Publish) uint32 {
 	if !expires {
 		return 0
 	}
-	return uint32(min(max(1, uint64(m.At)+uint64(expiry)), math.MaxUint32))
+	deadline := uint64(m.At) + uint64(expiry)
+	if expiry > 0 {
+		deadline++ // see packet.Publish.Left
+	}
+	return uint32(min(max(1, deadline), math.MaxUint32))
 }
 
 // Earliest is a lower bound on the expiry times of the messages in a queue, or 0 if no message expires. It avoids

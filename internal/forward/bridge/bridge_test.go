@@ -62,8 +62,8 @@ func TestRulesInBothDirections(t *testing.T) {
 		if m := there.expect("waits"); m.Topic != "first" || m.QoS != 1 {
 			t.Errorf("got %+v, want topic 'first' and QoS 1", m)
 		}
-		if m := there.expect("same", "same"); m.Topic != "site/x" || (m.QoS == 2) != (o.Version == "") {
-			t.Errorf("got %+v, want topic site/x, with QoS 2 only for the default version", m)
+		if m := there.expect("same", "same"); m.Topic != "site/x" || m.QoS != 2 {
+			t.Errorf("got %+v, want topic site/x and QoS 2", m)
 		}
 		for _, name := range []string{"site/private", "site/x"} {
 			hub.publish(name, 1, "same") // no echo, although it looks like one

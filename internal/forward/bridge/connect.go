@@ -200,11 +200,10 @@ func (l *Link) limit(p *peer) error {
 	p.retains = p.retains && l.Retain
 	if p.version < packet.V5 {
 		p.window = cmp.Or(l.MaxInflight, window311)
-		p.usualQoS = 1
 	}
 	var needed packet.QoS
 	for _, r := range slices.Concat(l.rules[Out], l.rules[In]) {
-		needed = max(needed, valueOr(r.QoS, p.usualQoS))
+		needed = max(needed, valueOr(r.QoS, 2))
 	}
 	if p.maxQoS == 0 && needed > 0 {
 		return fault.New(p.name+" does not support QoS 1", "give each rule of a bridge `qos: 0`")

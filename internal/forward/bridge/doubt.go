@@ -17,8 +17,8 @@ import (
 //   - A DISCONNECT names the suspect as the cause; see blame.go.
 //   - The suspect has ended maxStrikes connections while it was alone in flight, and the far end accepted another
 //     message on the last connection. To find that out, a later message is sent first, as a test message.
-//   - Its topic is known to be bad (see bad_topics.go), and other messages get through. If none has done so recently,
-//     the suspect waits for a test message here too.
+//   - Its topic or one of its traits is known to be bad (see bad_topics.go and traits.go), and other messages get
+//     through. If none has done so recently, the suspect waits for a test message here too.
 //
 // A tick is the interval at which the flows are checked, Link.pause.
 
@@ -59,6 +59,8 @@ type doubt struct {
 	toEvict       int       // how many messages of barred topics must be set aside to make room for a test message
 	acceptedTopic []byte
 	badTopics     badTopics
+	goodTraits    traits // of the messages that the far end has accepted
+	badTraits     traits // of the messages that were set aside, unless they are good
 }
 
 // inquiry holds the per-connection state of the search for a message that makes the remote broker disconnect.
@@ -87,13 +89,18 @@ func (d *doubt) begin(out *flow) {
 }
 
 // isolates reports whether t must be the only message in flight.
-func (d *doubt) isolates(t *transfer) bool {
-	return (d.strikes > 0 && d.suspect == t.key()) || d.badTopics.find(t) != nil
+func (d *doubt) isolates(out *flow, t *transfer) bool {
+	return (d.strikes > 0 && d.suspect == t.key()) || d.isLikeBadOne(out, t)
+}
+
+// isLikeBadOne reports whether t has the topic or a trait of a message that was set aside.
+func (d *doubt) isLikeBadOne(out *flow, t *transfer) bool {
+	return d.badTopics.find(t) != nil || out.traitsOf(t)&d.badTraits != 0
 }
 
 // holdsBack reports whether t, the next message, must wait for outstanding acknowledgements or for a test message.
 func (d *doubt) holdsBack(out *flow, t *transfer) bool {
-	return d.isolates(t) && d.reasonToSetAside(t, out.now) == nil && (len(out.unanswered) > 0 || d.awaitsTest(out, t))
+	return d.isolates(out, t) && d.reasonToSetAside(t, out.now) == nil && (len(out.unanswered) > 0 || d.awaitsTest(out, t))
 }
 
 func (d *doubt) awaitsTest(out *flow, t *transfer) bool {
@@ -146,9 +153,11 @@ func (d *doubt) sendTestMessage(out *flow) {
 		}
 		return d.failedTopics[t.topicKey()]
 	}
+	sharedTraits := func(t *transfer) int { return int(out.traitsOf(t) & out.traitsOf(suspect) &^ d.goodTraits) }
 	out.inquiry.testMessage = slices.MinFunc(later, func(a, b *transfer) int {
 		return cmp.Or(
 			d.failedMessages[a.key()]-d.failedMessages[b.key()],
+			sharedTraits(a)-sharedTraits(b),
 			failures(a)-failures(b),
 			topic.Depth(string(a.Topic()))-topic.Depth(string(b.Topic())),
 		)
@@ -191,6 +200,8 @@ func (d *doubt) accepted(out *flow, t *transfer) {
 	d.failedMessages = nil
 	d.failedTopics = nil
 	d.badTopics.forget(t)
+	d.goodTraits |= out.traitsOf(t)
+	d.badTraits &^= d.goodTraits
 }
 
 // passed updates the evidence when t, the first message of the queue, has been dealt with. If t was the suspect, the
@@ -215,7 +226,7 @@ func (d *doubt) end(out *flow, err error) bool {
 	d.again = d.messages > 0 || qos.BlamesMessage(g.code)
 	d.messages = cmp.Or(d.messages, out.next)
 	t, named := out.culprit(g)
-	if t != nil && !named && d.badTopics.find(t) == nil {
+	if t != nil && !named && !d.isLikeBadOne(out, t) {
 		d.acceptedAt = time.Time{}
 	}
 	switch {
@@ -230,16 +241,16 @@ func (d *doubt) end(out *flow, err error) bool {
 		d.suspect = t.key()
 	}
 	d.strikes++
-	p := d.badTopics.find(t)
+	isLikeBadOne := d.isLikeBadOne(out, t)
 	switch {
 	case named:
-		d.markBad(t, fmt.Errorf("it has ended the connection: %w", err))
-	case p != nil && d.skipsBadTopics(time.Now()):
-		d.markBad(t, fmt.Errorf("it has ended a connection, like the last message to its topic: %w", err))
-	case out.flowed && (p != nil || d.strikes >= maxStrikes):
-		d.markBad(t, fmt.Errorf("it has ended %d connections in a row, while others get through: %w", d.strikes, err))
+		d.markBad(out, t, fmt.Errorf("it has ended the connection: %w", err))
+	case isLikeBadOne && d.skipsBadTopics(time.Now()):
+		d.markBad(out, t, fmt.Errorf("it has ended a connection, like an earlier message of its kind: %w", err))
+	case out.flowed && (isLikeBadOne || d.strikes >= maxStrikes):
+		d.markBad(out, t, fmt.Errorf("it has ended %d connections in a row, while others get through: %w", d.strikes, err))
 	default:
-		d.needsTest = p != nil || d.strikes >= maxStrikes-1
+		d.needsTest = isLikeBadOne || d.strikes >= maxStrikes-1
 		return !d.asideFailed && (d.strikes < maxStrikes || out.inquiry.waited >= maxTestWait)
 	}
 	return !d.asideFailed
@@ -271,8 +282,9 @@ func (d *doubt) testFailed(t *transfer) {
 	d.needsTest = false
 }
 
-// markBad marks the suspect t to be set aside, and counts that against its topic.
-func (d *doubt) markBad(t *transfer, why error) {
+// markBad marks the suspect t to be set aside, and counts that against its topic and its traits.
+func (d *doubt) markBad(out *flow, t *transfer, why error) {
+	d.badTraits |= out.traitsOf(t) &^ d.goodTraits
 	d.asideReason = why
 	d.needsTest = false
 	if string(d.acceptedTopic) != string(t.Topic()) { // or else the topic is not the cause

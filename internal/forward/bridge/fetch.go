@@ -29,6 +29,7 @@ type fetch struct {
 	link          *Link // only for connecting
 	server        dial.Target
 	clientID      string
+	ownID         string // of the bridge's own session
 	subscriptions []packet.Subscription
 	count         int // of the copies
 	err           error
@@ -46,9 +47,11 @@ func (p *peer) isMyelin() bool {
 // startFetch runs collect in the background, for a session with the given filters and Receive Maximum.
 func (l *Link) startFetch(ctx context.Context, filters []string, window uint16, collect func(*fetch, context.Context) error) *fetch {
 	s := l.Settings
+	s.Except = nil // the bridge applies them
 	s.CleanSession = false
 	s.Will = false
-	f := &fetch{link: New(s, l.Environment), server: l.server, clientID: withSuffix(l.clientID(l.notes()))}
+	f := &fetch{link: New(s, l.Environment), server: l.server, ownID: l.clientID(l.notes())}
+	f.clientID = withSuffix(f.ownID)
 	f.link.temporaryWindow = window
 	f.link.pause = l.pause
 	for _, x := range subscriptions(l.rules[In], packet.AtLeastOnce) {
@@ -81,10 +84,13 @@ func (f *fetch) enqueue(in *flow, t *transfer) {
 	f.last = t
 }
 
-// collectFirst subscribes, and passes on what one connection brings. A fetch is only made if there are many retained
-// messages, so few copies suggest that an ACL treats its client ID differently.
+// collectOnce subscribes, and passes on what one connection brings.
+func (f *fetch) collectOnce(ctx context.Context) error { return f.connectOnce(ctx, true) }
+
+// collectFirst is like collectOnce, if there are many retained messages. Few copies then suggest that an ACL treats
+// the fetch's client ID differently.
 func (f *fetch) collectFirst(ctx context.Context) error {
-	err := f.connectOnce(ctx, true)
+	err := f.collectOnce(ctx)
 	if err == nil && f.count < usualQueue {
 		return fmt.Errorf("the client %q has received only %d", f.clientID, f.count)
 	}
@@ -103,8 +109,11 @@ func (f *fetch) connectOnce(ctx context.Context, isFirst bool) (err error) {
 	}
 	defer remote.close()
 	defer remote.disconnect(ctx)
-	if remote.connack.SessionPresent == isFirst {
-		return errors.New("it does not get a persistent session of its own")
+	if remote.connack.SessionPresent && isFirst {
+		return errSharedSession
+	}
+	if !remote.connack.SessionPresent && !isFirst {
+		return errors.New("it does not get a persistent session")
 	}
 	if isFirst {
 		f.subscribe(remote.peer)

@@ -52,10 +52,11 @@ func (p *peer) subscribe(id uint16, some []packet.Subscription, again []string) 
 	const retainedIfNew = 1 << packet.RetainHandlingShift
 	request := &packet.Subscribe{ID: id, SubID: cmp.Or(p.subID, p.signedID)}
 	for _, s := range some {
-		s.Options = min(s.Options, packet.SubOptions(p.maxQoS))
+		handling := s.Options & neverRetained
+		s.Options = packet.SubOptions(min(s.Options.QoS(), p.maxQoS))
 		if p.version == packet.V5 {
-			s.Options |= packet.NoLocal | packet.RetainAsPublished
-			if !slices.Contains(again, s.Filter) {
+			s.Options |= packet.NoLocal | packet.RetainAsPublished | handling
+			if handling == 0 && !slices.Contains(again, s.Filter) {
 				s.Options |= retainedIfNew
 			}
 		}
@@ -71,7 +72,8 @@ func readSuback(a *packet.Suback, asked []packet.Subscription) (granted []string
 	}
 	for i, code := range a.Codes {
 		if code.Failed() {
-			refused = append(refused, refusal{asked[i], code})
+			s := packet.Subscription{Filter: asked[i].Filter, Options: asked[i].Options &^ neverRetained}
+			refused = append(refused, refusal{s, code})
 		} else {
 			granted = append(granted, asked[i].Filter)
 		}

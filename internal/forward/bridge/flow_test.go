@@ -138,8 +138,8 @@ func TestDrops(t *testing.T) {
 	check(t, feed("\x40\x03\x00\x07\x95", in, out))
 	out.to.unsent = make([]byte, maxUnsent+1)
 	check(t, feed("\x30\x04\x00\x01t\x00", out, in))
-	if got := out.link.status.Flows[Out]; got != (FlowStatus{Dropped: [reasons]uint64{Expired: 1, TooLarge: 1, Slow: 1}}) {
-		t.Errorf("got %+v, want only one drop each for expired, too_large and slow", got)
+	if got := out.link.status.Flows[Out]; got != (FlowStatus{Dropped: [reasons]uint64{Expired: 1, Slow: 1}}) {
+		t.Errorf("got %+v, want only one drop each for expired and slow", got)
 	}
 }
 

@@ -3,7 +3,6 @@ package bridge
 import (
 	"errors"
 	"fmt"
-	"math"
 	"strings"
 	"time"
 
@@ -28,6 +27,7 @@ type Leaf struct {
 	Prefix     string   // precedes the topics in the cluster
 	StateTopic string   // in the cluster; empty: none
 	KeepAlive  time.Duration
+	MaxQueued  int64
 	// DefaultName says that the owner has not chosen Name, so the leaf may take a substitute if Name is in use.
 	DefaultName bool
 	// DefaultStateTopic says that StateTopic follows the name.
@@ -88,7 +88,7 @@ func (o *Leaf) rules(filters []string) (all []Rule) {
 func (o Leaf) Link(env Environment) *Link {
 	l := New(Settings{
 		Name: leafName, URLs: o.Join, ClientID: o.Name, Username: o.Username, KeepAlive: o.KeepAlive,
-		Out: o.rules(o.Out), In: o.rules(o.In), Retain: true, StateTopic: o.StateTopic, Will: true, MaxQueued: math.MaxInt64,
+		Out: o.rules(o.Out), In: o.rules(o.In), Retain: true, StateTopic: o.StateTopic, Will: true, MaxQueued: o.MaxQueued,
 	}, env)
 	l.leaf = &o
 	l.steps = []step{withProperty}

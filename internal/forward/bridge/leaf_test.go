@@ -1,7 +1,6 @@
 package bridge
 
 import (
-	"context"
 	"encoding/base64"
 	"errors"
 	"reflect"
@@ -41,6 +40,10 @@ func TestMessagesCrossUnchangedAndWithoutEcho(t *testing.T) {
 			for in, name := range map[inbox]string{here: "a/b", there: "oslo/a/b"} {
 				got := in.next()
 				m.Topic = name
+				m.QoS = q
+				if from == edge && in == there {
+					m.QoS = max(q, 1)
+				}
 				m.Expiry = min(max(got.Expiry, 900), 1000)
 				if !reflect.DeepEqual(*got, m) {
 					t.Fatalf("got %+v, want %+v", *got, m)
@@ -112,64 +115,59 @@ func TestWhatWaitsWhileTheLineIsDown(t *testing.T) {
 		there := hub.watch("#")
 		edge.retain("a/b", 0, "before")
 		l := edge.open(Leaf{Out: []string{"a/+", "+/b"}}, hub.url)
-		edge.publish("a/b", 0, "not kept")
+		edge.publish("a/b", 0, "reading")
 		edge.retain("a/b", 0, "state")
 		edge.publishNumbers("a/b", 2, 0, 5)
 		run(t, l)
-		if !there.expect("before", "state").Retain {
+		if !there.expect("before", "reading", "state").Retain {
 			t.Error("the message is no longer retained")
 		}
 		there.expectNumbers(5)
 	}
 }
 
-func TestQoS0IsCountedWhileTheLineIsDown(t *testing.T) {
-	t.Parallel()
-	for keeps, want := range map[bool]uint64{false: 3, true: 0} {
-		edge := newSite(t, broker.Options{Queue: broker.QueueOptions{QoS0: keeps}})
-		hub := newSite(t, broker.Options{})
-		there := hub.watch("#")
-		l := edge.open(Leaf{Out: []string{"a/+", "+/b"}}, hub.url)
-		spec := l.Spec()
-		restored := make(chan struct{})
-		spec.Work = func(ctx context.Context, q *forward.Queue) error {
-			select {
-			case <-restored:
-			case <-ctx.Done():
-			}
-			return l.work(ctx, q)
-		}
-		set, err := edge.apply(spec)
-		check(t, err)
-		defer set.Close()
-		edge.publishNumbers("a/b", 0, 0, 3)
-		edge.publish("c", 0, "not forwarded")
-		edge.retain("a/b", 0, "state")
-		edge.publish("a/b", 1, "queued")
-		close(restored)
-		if keeps {
-			there.expect("0", "1", "2")
-		}
-		there.expect("state", "queued")
-		edge.publish("a/b", 0, "live")
-		there.expect("live")
-
-		if got := leafDrops(l.Status()); got != want {
-			t.Errorf("queue.qos0 %v: the leaf shows %d dropped messages, want %d", keeps, got, want)
-		}
-		q, err := set.Queue(leafName)
-		check(t, err)
-		if s := q.Status(); s.Drops["offline"] != want || !s.DroppedAt.IsZero() {
-			t.Errorf("queue.qos0 %v: got the drops %v at %v, want %d offline and no time for an alert", keeps, s.Drops, s.DroppedAt, want)
-		}
+func TestALeafLimitsItsQueueAndPassesOnTheTime(t *testing.T) {
+	edge, hub := twoSites(t)
+	there := hub.watch("up")
+	l := edge.open(Leaf{MaxQueued: 1000}, hub.url)
+	for range 50 {
+		edge.publish("up", 0, strings.Repeat("x", 98))
+	}
+	if got := l.Status().Queued; got != 10 {
+		t.Errorf("%d messages are queued, want 10", got)
+	}
+	time.Sleep(longer)
+	run(t, l)
+	if m := there.next(); len(property(m, forward.TimeProperty)) != 1 {
+		t.Errorf("got the properties %v, want the time of the reading", m.User)
 	}
 }
 
-func leafDrops(s Status) (sum uint64) {
-	for _, n := range s.Flows[Out].Dropped {
-		sum += n
-	}
-	return sum
+func TestALeafCopiesItsOwnStatesAgain(t *testing.T) {
+	edge, hub := twoSites(t)
+	edge.retain("up/state", 1, "on")
+	l := edge.open(Leaf{}, hub.url)
+	stop := run(t, l)
+	l.drained()
+	stop()
+	hub.endSession("oslo")
+	there := hub.watch("up/#")
+	run(t, l)
+	there.expect("on")
+}
+
+func TestDeniedMessagesNeverBlockALeaf(t *testing.T) {
+	t.Parallel()
+	const n = 1010
+	edge := newSite(t, broker.Options{})
+	hub := newSite(t, broker.Options{Authorizer: denies("secret")})
+	there := hub.watch("up")
+	l := edge.open(Leaf{}, hub.url)
+	edge.publishNumbers("up/secret", 0, 0, n)
+	edge.publish("up", 1, "good")
+	run(t, l)
+	there.expect("good")
+	wait.Until(t, "the dead letters", func() bool { return l.report().Rejected == n })
 }
 
 // denies is an Authorizer that denies the topics with this ending, and an Authenticator that refuses everyone.
@@ -204,9 +202,10 @@ func TestAMessageThatIsRefusedForGoodBlocksNothing(t *testing.T) {
 		there.expect("good")
 	}
 	wait.Until(t, "the queue is empty", func() bool { return l.Status().Queued == 0 })
-	want := FlowStatus{Forwarded: 2, Dropped: [reasons]uint64{Denied: 2, TooLarge: 4, Invalid: 2}}
-	if s := l.Status(); s.Flows[Out] != want || s.Connects != 1 || !slices.Equal(s.DeniedFilters, []string{"secret"}) {
-		t.Errorf("want %+v on one connection, and a denied filter", want)
+	want := FlowStatus{Forwarded: 2}
+	s := l.Status()
+	if s.Flows[Out] != want || len(l.rejected()) != 8 || s.Connects != 1 || !slices.Equal(s.DeniedFilters, []string{"secret"}) {
+		t.Errorf("want %+v and 8 dead letters on one connection, and a denied filter", want)
 	}
 
 	_, _, err := hub.Reload(broker.Options{NoListeners: true, MaxPayloadSize: 4})
@@ -214,7 +213,7 @@ func TestAMessageThatIsRefusedForGoodBlocksNothing(t *testing.T) {
 	edge.publish("a", 1, "too large now")
 	edge.publish("a", 1, "good")
 	there.expect("good")
-	wait.Until(t, "the new limit applies", func() bool { return l.Status().Flows[Out].Dropped[TooLarge] == 5 })
+	wait.Until(t, "the new limit applies", func() bool { return l.report().Rejected == 9 })
 }
 
 func TestAPassingRefusalIsRetried(t *testing.T) {

@@ -32,11 +32,7 @@ func (l *Link) preview(m *forward.Message) (string, error) {
 	if r == nil || excepted {
 		return "", nil
 	}
-	qos := m.QoS
-	if l.leaf == nil {
-		qos = max(qos, 1)
-	}
-	return fmt.Sprintf("PUBLISH to %s with QoS %d: %s", name, min(qos, valueOr(r.QoS, 2)), m.Payload), nil
+	return fmt.Sprintf("PUBLISH to %s with QoS %d: %s", name, min(max(m.QoS, 1), valueOr(r.QoS, 2)), m.Payload), nil
 }
 
 func (t *transfer) message() forward.Message {
@@ -79,7 +75,7 @@ func (f *flow) send(t *transfer) {
 	case l.q.Outdated(&m, t.arrived) != "", r.MaxAge > 0 && f.now.Sub(m.Time) > r.MaxAge, f.missedAtQoS0(r, &m):
 		f.drop(t, TooOld)
 	default:
-		f.cross(t, &m, name, min(t.QoS(), valueOr(r.QoS, min(f.from.usualQoS, f.to.usualQoS)), f.to.maxQoS))
+		f.cross(t, &m, name, min(t.QoS(), valueOr(r.QoS, 2), f.to.maxQoS))
 	}
 }
 
@@ -147,13 +143,9 @@ func (f *flow) cross(t *transfer, m *forward.Message, name string, qos packet.Qo
 }
 
 // properties adds the loop mark and the original time to the user properties of m, where needed. name is the topic at
-// the receiver, and sum the payload's digest. It returns how many properties it added, and whether m is in a loop. A
-// leaf adds nothing.
+// the receiver, and sum the payload's digest. It returns how many properties it added, and whether m is in a loop.
 func (f *flow) properties(m *forward.Message, name string, sum uint64) (added int, looping bool) {
 	l := f.link
-	if l.leaf != nil {
-		return 0, false
-	}
 	add := func(key, value string) {
 		m.User = append(m.User, packet.UserProperty{Key: key, Value: value})
 		added++
@@ -171,7 +163,7 @@ func (f *flow) properties(m *forward.Message, name string, sum uint64) (added in
 		add(forward.TimeProperty, strconv.FormatInt(m.Time.UnixMilli(), 10))
 	}
 	unmarked := !l.LoopMarks || min(f.from.version, f.to.version) < packet.V5
-	if unmarked && !waited && f.repeats.suspicious(here, f.now) {
+	if unmarked && !waited && l.leaf == nil && f.repeats.suspicious(here, f.now) {
 		trouble := l.q.Trouble(fault.New(
 			fmt.Sprintf("probably a loop: the same message to %.200q has crossed %d times in %v", m.Topic, maxRepeats, loopWindow),
 			"if the bridges form a ring, open it, or use MQTT 5.0 with loop marks on all of them"))
@@ -182,14 +174,17 @@ func (f *flow) properties(m *forward.Message, name string, sum uint64) (added in
 	return added, looping
 }
 
-// refuse handles a message that the receiver will never accept. A message from a bridge's outgoing queue is set aside.
-// Incoming messages, messages with QoS 0 and a leaf's messages are dropped.
+// refuse handles a message that the receiver will never accept. A message from the outgoing queue is set aside.
+// Incoming messages and messages with QoS 0 are dropped.
 func (f *flow) refuse(t *transfer, why Reason, err error) {
-	if f.direction == In || f.link.leaf != nil || t.QoS() == 0 {
+	if f.direction == In || t.QoS() == 0 {
 		f.drop(t, why)
-	} else {
-		f.setAside(t, err)
+		return
 	}
+	if f.link.leaf != nil { // it sends all topics by default, so a long run of refusals is no sign of a wrong setting
+		f.link.q.EndStreak()
+	}
+	f.setAside(t, err)
 }
 
 func (f *flow) setAside(t *transfer, why error) {

@@ -88,7 +88,7 @@ func (l *Link) warnOfUnknownSession(id string) {
 // without a data directory cannot tell.
 func (l *Link) isUnknownSession(remote *line, notes []string) bool {
 	joined := slices.Contains(notes, joinedNote+remote.clientID) || l.Status().Connects > 0
-	return remote.connack.SessionPresent && !joined && !l.Volatile
+	return remote.connack.SessionPresent && !joined && !l.Volatile && !l.ExpectSession
 }
 
 // suspectTwin reports a sign that another broker uses the session id, and returns the sign with its explanation.

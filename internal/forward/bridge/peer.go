@@ -40,10 +40,9 @@ type peer struct {
 	hangUp  func()
 	connack *packet.Connack
 	limits
-	usualQoS packet.QoS // of a rule without one
-	brokerID string     // see mark
-	signedID uint32     // the Subscription Identifier before a catch-up, see Link.sign; 0: none
-	subID    uint32     // the Subscription Identifier from a catch-up on; 0: none
+	brokerID string // see mark
+	signedID uint32 // the Subscription Identifier before a catch-up, see Link.sign; 0: none
+	subID    uint32 // the Subscription Identifier from a catch-up on; 0: none
 
 	received chan batch
 	early    batch // received, but not handled yet
@@ -114,7 +113,6 @@ func (p *peer) accept(a *packet.Connack) error {
 		return math.MaxInt
 	}
 	p.brokerID = text(identityProperty)
-	p.usualQoS = 2
 	p.connack = a
 	p.limits = limits{
 		window: int(valueOr(a.ReceiveMax, maxInflight)), maxPacket: int(min(valueOr(a.MaxPacket, packet.MaxSize), packet.MaxSize)),

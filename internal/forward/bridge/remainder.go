@@ -28,26 +28,32 @@ const (
 	maxFetchConnections = 100
 )
 
+var errFetchFails = errors.New("a temporary session cannot fetch the retained messages")
+
 // remainder tracks the retained messages of new filters, and fetches those that the remote broker may have dropped. It
 // lasts across connections. A nil remainder has nothing to do.
 type remainder struct {
-	*retainedBurst     // of the bridge's own session
-	atQoS0         int // how many of its messages have QoS 0
+	*retainedBurst          // of the bridge's own session
+	atQoS0         int      // how many of its messages have QoS 0
+	isWhole        bool     // the bridge's own session has not asked for any
+	fetched        []string // the topics of seen that the running fetch has added
 	attempts       int
 	fetch          *fetch // nil unless it runs
 }
 
-// trackRemainder prepares for the retained messages of the filters fresh. Myelin drops none of them silently.
-func (l *Link) trackRemainder(remote *peer, fresh []string, handshake time.Duration) {
+// trackRemainder prepares for the retained messages of new filters. Myelin drops none of them silently.
+func (l *Link) trackRemainder(remote *peer, p pairing, handshake time.Duration) {
 	switch {
 	case remote.isMyelin():
 		l.remainder = nil
-	case len(fresh) > 0:
-		l.remainder = &remainder{retainedBurst: newRetainedBurst(fresh, handshake)}
+	case len(p.fresh) > 0 && !(p.crowded && l.remainder.isFirstCopy()):
+		l.remainder = &remainder{retainedBurst: newRetainedBurst(p.fresh, handshake), isWhole: p.crowded}
 	case l.remainder != nil:
 		l.remainder.prolong()
 	}
 }
+
+func (r *remainder) isFirstCopy() bool { return r != nil && r.isWhole }
 
 // noteArrival records a message of the bridge's own session. A copy must not replace it.
 func (r *remainder) noteArrival(m *packet.Publish) {
@@ -60,16 +66,22 @@ func (r *remainder) noteArrival(m *packet.Publish) {
 }
 
 // checkRemainder runs on each tick of the incoming flow. When the retained messages have ended, it starts the fetch if
-// some may be missing.
-func (l *Link) checkRemainder(ctx context.Context, in *flow) {
+// some may be missing. It returns an error if only a new connection can help.
+func (l *Link) checkRemainder(ctx context.Context, in *flow) error {
 	r := l.remainder
 	if r == nil || r.fetch != nil {
-		return
+		return nil
 	}
 	if in.paused || len(in.queue) >= maxInflight { // the remote broker waits for the local one
 		r.prolong()
 	}
 	switch {
+	case r.isWhole && r.attempts < maxFetchAttempts:
+		r.attempts++
+		r.fetch = l.startFetch(ctx, r.filters, maxInflight, (*fetch).collectFirstCopy)
+	case r.isWhole: // the next connection asks in the bridge's own session
+		l.hasFewRetained = true
+		return errFetchFails
 	case !r.hasEnded():
 	case len(r.seen) < usualQueue:
 		l.remainder = nil
@@ -81,6 +93,7 @@ func (l *Link) checkRemainder(ctx context.Context, in *flow) {
 		r.attempts++
 		r.fetch = l.startFetch(ctx, r.filters, widestWindow, (*fetch).collectAll)
 	}
+	return nil
 }
 
 // nextCopies is like fetch.nextCopies.
@@ -97,12 +110,20 @@ func (f *flow) onCopies(copies []*packet.Publish, isOpen bool) {
 	r := l.remainder
 	if !isOpen {
 		r.fetch.stop()
-		l.endRemainder(r.fetch.err)
+		if r.isWhole && r.fetch.err != nil && r.fetch.count < widestWindow {
+			r.fetch = nil // see checkRemainder
+		} else {
+			l.endRemainder(r.fetch.err)
+		}
 		return
 	}
 	for _, m := range copies {
-		if !r.seen[string(m.Topic())] && l.lacks(m) {
+		name := string(m.Topic())
+		isContested := l.conflicts != nil && matchesAny(l.conflicts.filters, name) // keepsLocal decides
+		if !r.seen[name] && (isContested || l.lacks(m)) {
 			r.fetch.enqueue(f, &transfer{Publish: m})
+			r.fetched = append(r.fetched, name)
+			r.seen[name] = true
 		}
 	}
 }
@@ -124,8 +145,11 @@ func (l *Link) lacks(m *packet.Publish) bool {
 func (l *Link) endRemainder(err error) {
 	r := l.remainder
 	l.remainder = nil
-	if err == nil && r.atQoS0 >= usualQueue {
+	if err == nil && r.atQoS0 >= usualQueue && !r.isWhole {
 		err = errors.New("those with QoS 0 cannot be fetched reliably")
+	}
+	if err == nil && !r.isWhole && len(r.seen)-len(r.fetched) >= usualQueue+maxInflight {
+		err = errors.New("they have filled the queue of the bridge's own session, so live messages may be lost")
 	}
 	if err == nil {
 		l.q.Log.Info("the bridge has fetched the remaining retained messages", "filters", r.filters)
@@ -141,6 +165,10 @@ func (r *remainder) interrupt() {
 	if r != nil && r.fetch != nil {
 		r.fetch.stop()
 		r.fetch = nil
+		for _, name := range r.fetched { // the local broker may not have got them
+			delete(r.seen, name)
+		}
+		r.fetched = nil
 	}
 }
 

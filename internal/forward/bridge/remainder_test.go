@@ -56,7 +56,9 @@ func TestDroppedRetainedMessagesAreFetched(t *testing.T) {
 		return pass
 	})
 	here := edge.watch("#")
-	run(t, anonymous(edge.bridge(Settings{In: rules("in/#"), Both: rules("both/#")}, f.url)))
+	l := anonymous(edge.bridge(Settings{In: rules("in/#"), Both: rules("both/#")}, f.url))
+	l.hasFewRetained = true // as after a count that has failed
+	run(t, l)
 	arrived := map[string]bool{}
 	for range usualQueue + 3 {
 		m := here.next()

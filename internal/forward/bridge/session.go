@@ -20,6 +20,7 @@ const (
 	hasNote    = "has/"    // and a QoS, a slash and a filter: a far end with MQTT 3.1.1 certainly has it
 	clientNote = "client/" // and the default client identifier, or its substitute
 	stepNote   = "step/"   // and a hash of the URLs, a slash and the step that has worked
+	copyNote   = "copy/"   // and a filter: its retained messages have yet to be fetched
 
 	signatureNote = "signatures/" // and those of a leaf's last starts, oldest first, with spaces between them
 )
@@ -71,6 +72,7 @@ func (l *Link) save(ctx context.Context, notes []string) error {
 type pairing struct {
 	refused   []refusal
 	fresh     []string              // filters whose retained messages it now sends
+	crowded   bool                  // it has too many of these for the bridge's own session, and sends none; see first_copy.go
 	kept      []packet.Subscription // the other subscriptions, unless it refuses them
 	postponed []packet.Subscription // those of kept that the catch-up repeats, see mustFollowBacklog
 	before    *mapping              // of incoming topics; nil unless an edit has changed the mapping of a session that both sides have
@@ -84,7 +86,9 @@ func (l *Link) pair(ctx context.Context, remote *line, old []string) (p pairing,
 	if err := l.resume(ctx, remote, joined, present); err != nil {
 		return p, err
 	}
-	if !present && noted(old, joinedNote) != "" { // the far end has lost its data, or is another broker
+	if noted(old, joinedNote) == "" {
+		l.copiesWait = true // the new local session has queued them
+	} else if !present { // the far end has lost its data, or is another broker
 		if err := l.queueAllRetained(ctx); err != nil {
 			return p, err
 		}
@@ -105,9 +109,9 @@ func (l *Link) pair(ctx context.Context, remote *line, old []string) (p pairing,
 		notes = append(notes, l.stepNote()+string(remote.step))
 	}
 	var wanted []packet.Subscription
-	for _, s := range subscriptions(l.rules[In], remote.usualQoS) {
+	for _, s := range subscriptions(l.rules[In], l.usualQoS()) {
 		notes = append(notes, filterNote+s.Filter)
-		changed := p.before != nil && incoming.mayAddOrRename(p.before, s.Filter)
+		changed := slices.Contains(old, copyNote+s.Filter) || (p.before != nil && incoming.mayAddOrRename(p.before, s.Filter))
 		if changed {
 			again = append(again, s.Filter)
 		}
@@ -125,15 +129,28 @@ func (l *Link) pair(ctx context.Context, remote *line, old []string) (p pairing,
 			wanted = append(wanted, s)
 		}
 	}
-	if err := l.save(ctx, slices.Concat(without(old, hasNote, clientNote, stepNote, signatureNote), notes)); err != nil {
+	var owed []string
+	if l.mayBeCrowded(remote.peer, joined) {
+		for _, filter := range p.fresh {
+			owed = append(owed, copyNote+filter)
+		}
+	}
+	if err := l.save(ctx, slices.Concat(without(old, hasNote, clientNote, stepNote, signatureNote), notes, owed)); err != nil {
 		return p, err
 	}
-	for some := range slices.Chunk(wanted, maxFilters) {
-		refused, err := l.subscribe(ctx, remote.peer, some, again)
-		if err != nil {
+	if len(owed) > 0 {
+		if p.refused, err = l.subscribe(ctx, remote.peer, withoutCopies(wanted), nil); err != nil {
 			return p, err
 		}
-		p.refused = append(p.refused, refused...)
+		if p.crowded, err = l.isCrowded(ctx, remote.peer, p.fresh); err != nil {
+			return p, err
+		}
+		again = p.fresh
+	}
+	if p.crowded {
+		notes = append(notes, owed...)
+	} else if p.refused, err = l.subscribe(ctx, remote.peer, wanted, again); err != nil {
+		return p, err
 	}
 	denied := filtersOf(p.refused)
 	p.kept = slices.DeleteFunc(p.kept, func(s packet.Subscription) bool { return slices.Contains(denied, s.Filter) })
@@ -173,15 +190,17 @@ func (l *Link) isTwoWay(s packet.Subscription) bool {
 	return slices.ContainsFunc(l.rules[Out], func(out Rule) bool { return topic.Overlap(out.Remote, s.Filter) })
 }
 
-// saveGranted stores the subscriptions that were granted while messages flowed. Notes cannot change before the local
-// connection has ended.
-func (l *Link) saveGranted(ctx context.Context) {
-	if len(l.granted) == 0 {
-		return
-	}
-	err := l.save(ctx, slices.Concat(l.notes(), l.granted))
+// saveProgress stores the subscriptions that were granted while messages flowed, and the end of a first copy. Notes
+// cannot change before the local connection has ended.
+func (l *Link) saveProgress(ctx context.Context) {
+	notes := slices.Concat(l.notes(), l.granted)
 	l.granted = nil
-	if err != nil && ctx.Err() == nil {
+	if l.remainder == nil {
+		notes = without(notes, copyNote)
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
+	defer cancel()
+	if err := l.save(ctx, notes); err != nil {
 		l.q.Log.Warn("cannot record the granted subscriptions, so their retained messages will arrive once more", "err", err)
 	}
 }
@@ -207,16 +226,23 @@ func (l *Link) resume(ctx context.Context, remote *line, joined, present bool) (
 	return err
 }
 
-// queueAllRetained queues the retained messages of all outgoing rules. A leaf copies them only once.
+// queueAllRetained queues the retained messages of the outgoing rules, after the far end has lost the session.
 func (l *Link) queueAllRetained(ctx context.Context) error {
-	if !l.Retain || l.leaf != nil {
+	// A clean session is lost with each connection, also with one that a copy has ended.
+	if !l.Retain || l.copiesWait || (l.CleanSession && l.doubt.strikes > 0) {
 		return nil
 	}
 	var filters []string
 	for _, r := range l.rules[Out] {
-		filters = append(filters, r.Local)
+		// Without loop marks, a leaf cannot tell its own messages from outdated ones of the cluster.
+		comesIn := func(in Rule) bool { return topic.Overlap(in.Local, r.Local) }
+		if l.leaf == nil || !slices.ContainsFunc(l.rules[In], comesIn) {
+			filters = append(filters, r.Local)
+		}
 	}
-	return l.q.QueueRetained(ctx, filters)
+	err := l.q.QueueRetained(ctx, filters)
+	l.copiesWait = err == nil
+	return err
 }
 
 // releaseAll frees every packet identifier. Clean Start would do that too, but would discard the queued messages.
@@ -235,12 +261,19 @@ func releaseAll(ctx context.Context, p *peer) error {
 	return nil
 }
 
-func (l *Link) subscribe(ctx context.Context, remote *peer, some []packet.Subscription, again []string) ([]refusal, error) {
-	remote.subscribe(1, some, again)
-	answer, err := remote.await(ctx, packet.SUBACK)
-	if err != nil {
-		return nil, err
+// subscribe asks for subscriptions before any messages flow. again is as for peer.subscribe.
+func (l *Link) subscribe(ctx context.Context, remote *peer, all []packet.Subscription, again []string) (refused []refusal, _ error) {
+	for some := range slices.Chunk(all, maxFilters) {
+		remote.subscribe(1, some, again)
+		answer, err := remote.await(ctx, packet.SUBACK)
+		if err != nil {
+			return nil, err
+		}
+		_, more, err := readSuback(answer.(*packet.Suback), some)
+		if err != nil {
+			return nil, err
+		}
+		refused = append(refused, more...)
 	}
-	_, refused, err := readSuback(answer.(*packet.Suback), some)
-	return refused, err
+	return refused, nil
 }

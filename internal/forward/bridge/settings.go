@@ -9,6 +9,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/core/dialect"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/dial"
 	"github.com/myelin-mqtt/myelin/internal/forward"
@@ -33,6 +34,9 @@ type Settings struct {
 	BridgeFlag *bool  `key:"bridge_flag"`
 	// CleanSession makes the remote broker discard the session on each connection. Outgoing messages are still queued.
 	CleanSession bool `key:"clean_session"`
+	// ExpectSession says that the bridge takes over a session that the remote broker already has under its client ID.
+	// `myelin config import` sets it.
+	ExpectSession bool `key:"expect_session"`
 	// KeepAlive is the keep alive interval of the connection.
 	KeepAlive time.Duration `key:"keep_alive,seconds" default:"30s" range:"1s..18h"`
 
@@ -67,7 +71,7 @@ type Settings struct {
 type Rule struct {
 	Local  string        `key:"local,digits"`
 	Remote string        `key:"remote,digits"`
-	QoS    *packet.QoS   `key:"qos"` // the maximum; nil: 2, and in MQTT 3.1.1 1
+	QoS    *packet.QoS   `key:"qos"` // the maximum; nil: 2
 	MaxAge time.Duration `key:"max_age" range:"1s.."`
 }
 
@@ -107,7 +111,11 @@ func (s *Settings) Check() (faults fault.Faults) {
 		bad("rate", "write the messages per second, at least 0.01", "%v is not a valid rate", s.Rate)
 	}
 	for i, f := range s.Except {
-		if what, hint := checkFilter(f); what != "" {
+		plain, what, hint := dialect.Protecting(f, nil)
+		if what == "" {
+			what, hint = checkFilter(plain)
+		}
+		if what != "" {
 			bad(fmt.Sprintf("except[%d]", i), hint, "%s", what)
 		}
 	}

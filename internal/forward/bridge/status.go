@@ -4,8 +4,6 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/neterror"
-	"github.com/myelin-mqtt/myelin/internal/core/privileged"
-	"github.com/myelin-mqtt/myelin/internal/forward"
 )
 
 // Direction says whether a message travels to or from the remote broker.
@@ -32,12 +30,11 @@ const (
 	NoFilter               // no filter asks for it
 	TooOld                 // for max_age, or for a rule with QoS 0
 	Loop                   // it has been on one of the two sides before
-	Offline                // it has QoS 0, and the line of a leaf is down
 	reasons
 )
 
 func (r Reason) String() string {
-	return [...]string{"denied", "too_large", "invalid", "expired", "slow", "no_filter", "too_old", "loop", forward.DropOffline}[r]
+	return [...]string{"denied", "too_large", "invalid", "expired", "slow", "no_filter", "too_old", "loop"}[r]
 }
 
 // Status describes a Link, as `myelin ctl forward leaf` shows it. The counters start when the Link is created.
@@ -67,7 +64,6 @@ func (l *Link) Status() Status {
 	l.mu.Unlock()
 	session, _ := l.Broker.Session(l.sessionID())
 	s.Queued = session.Queued + session.Inflight
-	s.Flows[Out].Dropped[Offline] = privileged.Of(l.Broker).Forward(l.sessionID()).Drops()[forward.DropOffline]
 	return s
 }
 

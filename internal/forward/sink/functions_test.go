@@ -181,7 +181,7 @@ func TestParsingFunctions(t *testing.T) {
 		`parseSignedHex("ffffffffffffffff")`:                             "-1",
 		`parseHex("ffffffffffffffff") > 0`:                               "true",
 		`parseHex("-1")`:                                                 "hexadecimal digits",
-		`parseHex("")`:                                                   "hexadecimal digits",
+		`parseHex("0x")`:                                                 "hexadecimal digits",
 		`parseHex(payload.n)`:                                            "needs text",
 		`parseHex()`:                                                     "not enough arguments",
 	} {

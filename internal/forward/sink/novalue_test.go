@@ -3,8 +3,10 @@ package sink
 import (
 	"fmt"
 	"net/http"
+	"strings"
 	"testing"
 	"time"
+	"unicode/utf8"
 
 	"github.com/myelin-mqtt/myelin/internal/forward"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -146,5 +148,32 @@ func TestACopyOfNullIsNotForwarded(t *testing.T) {
 	s.publish("a", `{"y":1}`, `{"x":1}`)
 	if got := s.drained(); got.Forwarded != 1 || got.Drops[forward.NoValue] != 1 {
 		t.Errorf("got %d forwarded messages and the drops %v, want one of each", got.Forwarded, got.Drops)
+	}
+}
+
+func TestAnEmptyTextIsNullWhereANumberOrTimeIsWanted(t *testing.T) {
+	for _, data := range []string{"float(payload.v)", "payload.v * 10", "payload.v + 1", "parseHex(payload.v)", "max([payload.v, 1])"} {
+		s := one(t, "topics: [a], time: payload.at, data: '{a: "+data+", b: payload.v == \"\" ? 1 : 0}', prometheus: {}")
+		got, err := s.describe(message("a", `{"v":"","at":""}`))
+		if err != nil || !strings.HasPrefix(got, `mqtt_value{topic="a",field="b"} 1`) {
+			t.Errorf("%s: got %q and %v, want only the field b", data, got, err)
+		}
+	}
+	row, err := table{mapping: one(t, "topics: [a], tags: {v: payload.v}, prometheus: {}").tags}.row(
+		firstRecord(t, `{"v":""}`), []columnType{{oid: 701}}, false)
+	if err != nil || row[0] != nil {
+		t.Errorf("got the row %q and %v, want NULL", row, err)
+	}
+}
+
+func firstRecord(t *testing.T, payload string) *record {
+	r, err := first(one(t, "topics: [a], tags: {v: payload.v}, prometheus: {}").records(message("a", payload)))
+	must(t, err)
+	return r
+}
+
+func TestLabelsAreUTF8(t *testing.T) {
+	if got := (series{`topic="a"`, "gr\xfcn"}).line(1); !utf8.ValidString(got) {
+		t.Errorf("got %q, want UTF-8", got)
 	}
 }

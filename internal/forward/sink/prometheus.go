@@ -49,7 +49,7 @@ type Values struct {
 type series struct{ labels, field string }
 
 // topicLabel returns the label for a topic, without the quote that ends it.
-func topicLabel(name string) string { return `topic="` + labelEscapes.Replace(name) }
+func topicLabel(name string) string { return `topic="` + labelValue(name) }
 
 // labels formats the Prometheus labels of a record: its topic, and its tags that are not null. tags holds the tag
 // names.
@@ -57,7 +57,7 @@ func labels(r *record, tags []string) string {
 	text := topicLabel(r.seriesTopic()) + `"`
 	for i, value := range r.tags {
 		if value != "" {
-			text += "," + tags[i] + `="` + labelEscapes.Replace(strings.ToValidUTF8(value, "\uFFFD")) + `"`
+			text += "," + tags[i] + `="` + labelValue(value) + `"`
 		}
 	}
 	return text
@@ -98,8 +98,11 @@ func (v *Values) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
 
 var labelEscapes = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`)
 
+// labelValue escapes a text. Prometheus discards the whole scrape if one label is not UTF-8.
+func labelValue(text string) string { return labelEscapes.Replace(strings.ToValidUTF8(text, "\uFFFD")) }
+
 func (s series) line(value float64) string {
-	return fmt.Sprintf("mqtt_value{%s,field=\"%s\"} %v\n", s.labels, labelEscapes.Replace(s.field), value)
+	return fmt.Sprintf("mqtt_value{%s,field=\"%s\"} %v\n", s.labels, labelValue(s.field), value)
 }
 
 // expire removes old series. The caller holds mu.

@@ -162,7 +162,7 @@ func (s *sink) outputs() (all []string) {
 // `where` condition.
 func (s *sink) takes(outputs []string) bool {
 	return slices.ContainsFunc(outputs, func(out string) bool {
-		return !slices.ContainsFunc(s.Except, func(except string) bool { return topic.Covers(except, out) }) &&
+		return !slices.ContainsFunc(s.except, func(except string) bool { return topic.Covers(except, out) }) &&
 			slices.ContainsFunc(s.filters, func(f filter) bool { return f.plain[0] != '$' && topic.Overlap(f.plain, out) })
 	})
 }

@@ -185,7 +185,7 @@ func (s *sink) complete(r *record) (err error) {
 	}
 	if s.when != nil {
 		v, err := s.when.of(r)
-		if err == nil && v != nil {
+		if err == nil && !extract.IsMissing(v) {
 			err = r.readTime(v, s.zone)
 		}
 		if err != nil {

@@ -19,6 +19,7 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/secret"
+	"github.com/myelin-mqtt/myelin/internal/core/dialect"
 	"github.com/myelin-mqtt/myelin/internal/forward"
 	"github.com/myelin-mqtt/myelin/internal/payload/extract"
 	"github.com/myelin-mqtt/myelin/internal/payload/reading"
@@ -80,6 +81,7 @@ type sink struct {
 	values       *Values
 	filters      []filter
 	names        []string // of all named levels, sorted
+	except       []string // Config.Except as plain filters
 	where, when  *formula
 	each, data   *formula
 	tags, texts  mapping
@@ -112,8 +114,13 @@ func compile(c Config, values *Values) *sink {
 		s.addFilter(fmt.Sprint("topics.", i), text)
 	}
 	for i, text := range c.Except {
-		s.checkFilter(fmt.Sprint("except.", i), text)
+		if plain, what, hint := dialect.Protecting(text, nil); what != "" {
+			s.wrong(fmt.Sprint("except.", i), what, hint)
+		} else {
+			s.checkFilter(fmt.Sprint("except.", i), plain)
+		}
 	}
+	s.except = dialect.Plain(c.Except)
 	slices.Sort(s.names)
 	s.names = slices.Compact(s.names)
 	s.where = s.optional("where", c.Where)
@@ -185,8 +192,6 @@ func (s *sink) checkFilter(path, text string) {
 		s.wrong(path, fault.Quote(text)+": "+err.Error(), "+ stands for one level, and # for the rest")
 	case f.Shared(), strings.HasPrefix(text, broker.ForwardPrefix):
 		s.wrong(path, "a sink cannot subscribe to "+fault.Quote(text), "use an ordinary filter; in a cluster one node runs the sink")
-	case strings.HasPrefix(path, "except") && strings.ContainsAny(text, "{}"):
-		s.wrong(path, fault.Quote(text)+" has a named level", "write + instead")
 	}
 }
 
@@ -216,7 +221,7 @@ func Specs(all []Config, getenv func(string) string, values *Values) (specs []fo
 		slices.Sort(filters)
 		spec := forward.Spec{
 			Name: c.Name, Kind: c.Kind, Destination: s.name, Filters: forward.Patient(slices.Compact(filters)),
-			MaxQueued: c.MaxQueued, MaxAge: c.MaxAge, Settings: c.settings, Preview: s.describe, Except: c.Except,
+			MaxQueued: c.MaxQueued, MaxAge: c.MaxAge, Settings: c.settings, Preview: s.describe, Except: s.except,
 			Work: func(ctx context.Context, q *forward.Queue) error { return s.work(ctx, q, c.place(getenv)) },
 		}
 		if !s.local {
@@ -262,7 +267,7 @@ func (s *sink) wants(q counter, m *forward.Message) bool {
 }
 
 func (s *sink) excepts(m *forward.Message) bool {
-	return slices.ContainsFunc(s.Except, func(f string) bool { return topic.Match(f, m.Topic) })
+	return slices.ContainsFunc(s.except, func(f string) bool { return topic.Match(f, m.Topic) })
 }
 
 func (s *sink) hasValue(r *record) bool {

@@ -129,6 +129,10 @@ type columnType struct {
 	array bool
 }
 
+// numberAndTimeTypes are int8, int2, int4, float4, float8, numeric, bool, date, time, timetz, timestamp, timestamptz
+// and interval.
+var numberAndTimeTypes = []uint32{20, 21, 23, 700, 701, 1700, 16, 1082, 1083, 1266, 1114, 1184, 1186}
+
 // row returns the column values for r in PostgreSQL's text format, with nil for NULL. If raw is set, even a JSON
 // payload goes into the column `raw`.
 func (t table) row(r *record, types []columnType, raw bool) ([][]byte, error) {
@@ -138,7 +142,7 @@ func (t table) row(r *record, types []columnType, raw bool) ([][]byte, error) {
 	}
 	row := make([][]byte, len(values))
 	for i, v := range values {
-		if v == nil {
+		if v == nil || (v == "" && slices.Contains(numberAndTimeTypes, types[i].oid)) {
 			continue
 		}
 		row[i], err = types[i].text(v)

@@ -19,6 +19,7 @@ bridges:
     url: ["mqtts://mqtt.example.org:8883"] # bridge.conf:2
     ca: ["/etc/ssl/certs/ca-certificates.crt"] # bridge.conf:4
     client_id: "pi.cloud" # bridge.conf:1
+    expect_session: true # bridge.conf:1
     state_topic: "$SYS/broker/connection/pi.cloud/state"
     username: "site-7" # bridge.conf:5
     password: {file: "cloud-password"} # bridge.conf:6

@@ -75,7 +75,8 @@ type Forward struct {
 	Problem        string            `json:"problem,omitempty" doc:"Why the forward is waiting, or what is failing while it is up."`
 	Health         string            `json:"health,omitempty" show:"json" doc:"Absent if nothing is wrong. blocked: nothing is forwarded. degraded: it works, apart from the problem. dead_letters: it works or is paused, and has dead letters."`
 	Hint           string            `json:"hint,omitempty" doc:"Suggested fix."`
-	Stuck          *StuckMessage     `json:"stuck,omitempty" show:"json" doc:"The first queued message, while a sink waits because its destination refuses it."`
+	Stuck          *StuckMessage     `json:"stuck,omitempty" show:"json" doc:"The first queued message, if a sink's destination refuses it but accepts later ones."`
+	First          *StuckMessage     `json:"first,omitempty" show:"json" doc:"The first queued message, if a sink waits and the message or the destination may be at fault."`
 	Destination    string            `json:"destination,omitempty" wide:"1"`
 	Since          time.Time         `json:"since" wide:"1" doc:"When the state last changed."`
 	LastError      string            `json:"last_error,omitempty" wide:"1" doc:"The most recent error. It is kept after the forward recovers."`
@@ -102,10 +103,12 @@ func describeForward(s *forward.Status) Forward {
 		BacklogBytes: s.BacklogBytes, Holds: s.Holds, Forwarded: s.Forwarded, Received: s.Received, Retries: s.Retries,
 		Drops: s.Drops, LastDropAt: second(s.DroppedAt), LastRejectedAt: second(s.RejectedAt), Session: s.SessionID,
 	}
-	if s.Stuck != nil {
-		f.Stuck = describeStuck(s.Stuck)
+	if m := s.First; m != nil && m.IsStuck {
+		f.Stuck = describeStuck(&m.Message)
+	} else if m != nil {
+		f.First = describeStuck(&m.Message)
 	}
-	if s.Limited() {
+	if s.State != forward.Removed {
 		f.MaxQueued = s.MaxQueued
 	}
 	for why, n := range s.Drops {
@@ -141,13 +144,17 @@ func describeForward(s *forward.Status) Forward {
 // ForwardList is the list of all forwards.
 type ForwardList struct{ api.Page[Forward] }
 
-// Note shows the messages at which sinks are stuck, or returns "" if there are none.
+// Note shows the messages at which sinks wait, or returns "" if there are none.
 func (l ForwardList) Note() string {
 	var notes []string
 	for _, f := range l.Items {
-		if m := f.Stuck; m != nil {
+		waits := " waits, and its first message is "
+		if f.Stuck != nil {
+			waits = " is stuck at "
+		}
+		if m := cmp.Or(f.Stuck, f.First); m != nil {
 			skip := "`myelin ctl forward skip " + f.Name + " --id " + m.ID + "`"
-			notes = append(notes, f.Name+" is stuck at "+m.summary(m.Topic)+"; "+skip+" moves it to the dead-letter queue")
+			notes = append(notes, f.Name+waits+m.summary(m.Topic)+"; "+skip+" moves it to the dead-letter queue")
 		}
 	}
 	return strings.Join(notes, "; ")

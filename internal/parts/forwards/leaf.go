@@ -47,6 +47,8 @@ type LeafSettings struct {
 	Key string `key:"key,file"`
 	// Keep-alive interval. The link is considered down after 1.5 intervals of silence.
 	KeepAlive time.Duration `key:"keep_alive,seconds" default:"30s" range:"1s..1h"`
+	// Size limit of the queue of outgoing messages. 0: the default of all forwards; see docs/reference/forwards.md.
+	MaxQueued int64 `key:"max_queued,bytes" range:"0..1048576GiB"`
 }
 
 // Addresses returns the URLs in Join.
@@ -77,7 +79,7 @@ func checkLeaf(c config.Config) error {
 func leafOptions(l LeafSettings) (o bridge.Leaf, err error) {
 	o = bridge.Leaf{
 		Join: l.Addresses(), Name: l.Name, Username: l.User, Out: l.Out, In: l.In, Prefix: l.Prefix, StateTopic: l.StateTopic,
-		KeepAlive: l.KeepAlive, DefaultName: l.Name == "", DefaultStateTopic: l.StateTopic == "",
+		KeepAlive: l.KeepAlive, MaxQueued: l.MaxQueued, DefaultName: l.Name == "", DefaultStateTopic: l.StateTopic == "",
 	}
 	if o.Name == "" {
 		if o.Name, err = os.Hostname(); err != nil {

@@ -42,9 +42,9 @@ func AddMetrics(s *metrics.Scrape, all []forward.Status) {
 	each("backlog_messages", "Messages not yet delivered to the destination.",
 		func(f *forward.Status) float64 { return float64(f.Backlog) })
 	each("backlog_bytes", "Topic and payload bytes in the backlog.", func(f *forward.Status) float64 { return float64(f.BacklogBytes) })
-	limit := s.Metric("forward_max_queued_bytes", "Size limit of the backlog. Omitted if there is none, as for a leaf.", "forward")
+	limit := s.Metric("forward_max_queued_bytes", "Size limit of the backlog.", "forward")
 	for _, f := range all {
-		if f.Limited() && f.State != forward.Elsewhere {
+		if f.State != forward.Removed && f.State != forward.Elsewhere {
 			limit.Add(float64(f.MaxQueued), f.Name)
 		}
 	}

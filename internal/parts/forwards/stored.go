@@ -12,6 +12,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/setting"
+	"github.com/myelin-mqtt/myelin/internal/core/dialect"
 	"github.com/myelin-mqtt/myelin/internal/forward"
 	"github.com/myelin-mqtt/myelin/internal/forward/sink"
 	"github.com/myelin-mqtt/myelin/internal/server/accounts"
@@ -139,7 +140,21 @@ func (s *Service) compileRecord(name string, r record) (compiled, error) {
 		return x.compiled, nil
 	}
 	r.Name = name
+	r.Except = coverMistyped(r.Except)
 	return s.compile(&r.Entry)
+}
+
+// coverMistyped replaces each mistyped filter that an earlier release has stored by those that cover it.
+func coverMistyped(except []string) (all []string) {
+	for _, filter := range except {
+		if covering := dialect.Covering(filter, nil); covering != nil {
+			all = append(all, dialect.Literal+filter)
+			all = append(all, covering...)
+		} else {
+			all = append(all, filter)
+		}
+	}
+	return all
 }
 
 // check validates an entry before it is stored, and makes sure that it forms no loop with the other sinks. It ignores a
@@ -147,6 +162,11 @@ func (s *Service) compileRecord(name string, r record) (compiled, error) {
 func (s *Service) check(e *Entry) (compiled, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	for _, filter := range e.Except {
+		if what, hint := dialect.Mistyped(filter, nil); what != "" {
+			return compiled{}, fault.New("except: "+what, hint)
+		}
+	}
 	c, err := s.compileRecord(e.Name, record{Entry: *e})
 	if err != nil || e.Kind != "publish" {
 		return c, err

@@ -2,11 +2,11 @@ package forwards
 
 import (
 	"log/slog"
+	"regexp"
 	"slices"
-	"strings"
 
-	"github.com/myelin-mqtt/myelin/internal/access/acl"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/core/dialect"
 	"github.com/myelin-mqtt/myelin/internal/forward/sink"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 	"github.com/myelin-mqtt/myelin/topic"
@@ -19,10 +19,10 @@ func warnings(c config.Config) (all fault.Faults) {
 		for _, r := range slices.Concat(b.Out, b.In, b.Both) {
 			rules = append(rules, r.Local, r.Remote)
 		}
-		all = append(all, DoubtFilters(b.At, "bridge "+b.Name, false, rules, b.Except)...)
+		all = append(all, DoubtFilters(b.At, "bridge "+b.Name, nil, rules)...)
 	}
 	for _, x := range config.Of[[]sink.Config](c) {
-		all = append(all, DoubtFilters(x.At(), "sink "+x.Name, true, x.Topics, x.Except)...)
+		all = append(all, DoubtFilters(x.At(), "sink "+x.Name, namedLevel, x.Topics)...)
 		all = append(all, DoubtExcept(x.At(), "sink "+x.Name, x.Topics, x.Except)...)
 		all = append(all, x.Warnings()...)
 	}
@@ -31,7 +31,7 @@ func warnings(c config.Config) (all fault.Faults) {
 	if len(leaf.Addresses()) == 0 && leaf.Name+leaf.Prefix+leaf.StateTopic+leaf.User+leaf.PasswordFile+leaf.CA+leaf.Cert+leaf.Key != "" {
 		all = append(all, file.With("the leaf's settings have no effect without leaf.join", "set leaf.join, or remove these settings"))
 	}
-	return append(all, DoubtFilters(file, "the leaf", false, leaf.Out, leaf.In)...)
+	return append(all, DoubtFilters(file, "the leaf", nil, slices.Concat(leaf.Out, leaf.In))...)
 }
 
 // DoubtExcept returns a warning for each filter in topics that a filter in except leaves out entirely.
@@ -45,17 +45,12 @@ func DoubtExcept(at fault.Fault, who string, topics, except []string) (all fault
 	return all
 }
 
-// DoubtFilters returns a warning for each filter that seems to be mistyped. If the parameter named is true, the filters
-// may contain named levels such as {room}.
-func DoubtFilters(at fault.Fault, who string, named bool, lists ...[]string) (all fault.Faults) {
-	for _, f := range slices.Compact(slices.Concat(lists...)) {
-		what, hint := acl.LintFilter(f)
-		if what == "" && !named && strings.Contains(f, "{") {
-			what = "treats the braces in " + fault.Quote(f) + " as literal characters"
-			hint = "write +; only sinks support named levels"
-		}
-		if what != "" {
-			all = append(all, at.With(who+" "+what, hint))
+// DoubtFilters returns a warning for each filter that selects messages and seems to be mistyped. placeholders matches
+// those that the filters may have, and may be nil.
+func DoubtFilters(at fault.Fault, who string, placeholders *regexp.Regexp, filters []string) (all fault.Faults) {
+	for _, f := range slices.Compact(slices.Clone(filters)) {
+		if what, hint := dialect.Mistyped(f, placeholders); what != "" {
+			all = append(all, at.With(who+": "+what, hint))
 		}
 	}
 	return all

@@ -21,7 +21,7 @@ const padding = " \t\r\n\x00"
 // parseTime implements the expression function parseTime(text, format), whose format is that of strptime. The result is
 // a text for ReadTime. It has an offset only if the format has one, so that the setting time_zone applies otherwise.
 func parseTime(a ...any) (any, error) {
-	if slices.Contains(a, nil) {
+	if slices.ContainsFunc(a, IsMissing) {
 		return nil, nil
 	}
 	text, err := Text(a[0]) // a payload such as 20270104140300 is a number
@@ -87,7 +87,7 @@ func parseHex(a ...any) (any, error) { return readHex("parseHex", a[0], false) }
 func parseSignedHex(a ...any) (any, error) { return readHex("parseSignedHex", a[0], true) }
 
 func readHex(function string, v any, signed bool) (any, error) {
-	if v == nil {
+	if IsMissing(v) {
 		return nil, nil
 	}
 	text, isText := v.(string)

@@ -221,8 +221,12 @@ func sortedByKey(a ...any) (any, error) {
 // toNumber is the expression function that converts a string, a boolean or a huge integer to a number, where possible.
 func toNumber(a ...any) (any, error) { return asNumber(rounded(a[0])), nil }
 
-// asNumber converts a numeric string or a boolean to a number. It returns any other value unchanged.
+// asNumber converts a numeric string or a boolean to a number, and an empty text to null. It returns any other value
+// unchanged.
 func asNumber(v any) any {
+	if IsMissing(v) {
+		return nil
+	}
 	switch v.(type) {
 	case string, bool:
 		if x, skipped := reading.Number(v); skipped == "" {
@@ -232,6 +236,9 @@ func asNumber(v any) any {
 	return v
 }
 
+// IsMissing reports whether v is null where a number or a time is wanted. Meters send an empty text for that.
+func IsMissing(v any) bool { return v == nil || v == "" }
+
 // complete returns its argument with huge integers rounded, or null if the argument is a list that contains null.
 func complete(a ...any) (any, error) {
 	list, isList := a[0].([]any)
@@ -240,7 +247,7 @@ func complete(a ...any) (any, error) {
 	}
 	numbers := make([]any, len(list))
 	for i, element := range list {
-		if element == nil {
+		if IsMissing(element) {
 			return nil, nil
 		}
 		numbers[i] = rounded(element)
@@ -279,7 +286,11 @@ func operate(a ...any) (any, error) {
 	operator := a[0].(string)
 	x := rounded(a[1])
 	y := rounded(a[2])
-	switch null := x == nil || y == nil; {
+	null := x == nil || y == nil
+	if strings.ContainsAny(operator, "-*/") || isNumber(x) || isNumber(y) {
+		null = IsMissing(x) || IsMissing(y)
+	}
+	switch {
 	case strings.ContainsAny(operator, "<>") && (null || isNumber(x) != isNumber(y)):
 		return false, nil
 	case null:

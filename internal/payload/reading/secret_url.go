@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"regexp"
 	"slices"
+	"unicode"
 	"unicode/utf8"
 )
 
@@ -28,7 +29,7 @@ func maskURLs(payload []byte) []byte {
 		}
 		at = end
 		url := payload[start:end]
-		if clean := maskURL(url); !bytes.Equal(clean, url) {
+		if clean := maskURL(url, closerOf(payload[:start])); !bytes.Equal(clean, url) {
 			masked = append(masked, payload[copied:start]...)
 			masked = append(masked, clean...)
 			copied = end
@@ -60,11 +61,32 @@ func nextURL(text []byte, from int) (start, end int) {
 	}
 }
 
-func maskURL(url []byte) []byte {
+// closerOf returns the character that ends a URL in a table or in markup, given the text up to the colon after its
+// scheme. It returns 0 if no such character opens the URL.
+func closerOf(before []byte) byte {
+	before = bytes.TrimRightFunc(before, unicode.IsLetter)
+	if len(before) == 0 {
+		return 0
+	}
+	switch opener := before[len(before)-1]; opener {
+	case ',', ';', '|', '\'':
+		return opener
+	case '<':
+		return '>'
+	case '>':
+		return '<'
+	}
+	return 0
+}
+
+// maskURL masks the passwords in a URL. Digits before closer are a port.
+func maskURL(url []byte, closer byte) []byte {
 	if bytes.IndexByte(url, '@') >= 0 {
 		url = userPassword.ReplaceAllFunc(url, func(login []byte) []byte {
 			parts := userPassword.FindSubmatch(login)
-			if portAndRest.Match(parts[2]) {
+			rest := bytes.TrimLeft(parts[2], "0123456789")
+			endsAtPort := len(rest) > 0 && len(rest) < len(parts[2]) && rest[0] == closer
+			if endsAtPort || portAndRest.Match(parts[2]) {
 				return login
 			}
 			return slices.Concat(parts[1], []byte(Mask+"@"))

@@ -68,7 +68,7 @@ func (m *Metric) Add(v float64, labels ...string) {
 	if m.counter() {
 		kind = prometheus.CounterValue
 	}
-	x, err := prometheus.NewConstMetric(m.desc, kind, v, labels...)
+	x, err := prometheus.NewConstMetric(m.desc, kind, v, validLabels(labels)...)
 	if err != nil {
 		x = prometheus.NewInvalidMetric(m.desc, err)
 	}
@@ -84,7 +84,16 @@ func (m *Metric) AddTime(t time.Time, labels ...string) {
 
 // AddHistogram adds the sample of a histogram.
 func (m *Metric) AddHistogram(h histogram.Snapshot, labels ...string) {
-	m.samples = append(m.samples, &histogramMetric{m.desc, prometheus.MakeLabelPairs(m.desc, labels), h, *m.octaves})
+	m.samples = append(m.samples, &histogramMetric{m.desc, prometheus.MakeLabelPairs(m.desc, validLabels(labels)), h, *m.octaves})
+}
+
+// validLabels returns the values in UTF-8, because one invalid label would fail the whole scrape.
+func validLabels(values []string) []string {
+	valid := make([]string, len(values))
+	for i, v := range values {
+		valid[i] = strings.ToValidUTF8(v, "\uFFFD")
+	}
+	return valid
 }
 
 // Seconds returns a time in Unix seconds.

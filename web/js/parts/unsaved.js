@@ -4,7 +4,7 @@ import { get } from '../api.js'
 import { h } from '../dom.js'
 import { asSentence, count, name } from '../format.js'
 import { button } from './controls.js'
-import { save } from './download.js'
+import { saveText } from './download.js'
 
 /** @import { Answer } from '../api.js' */
 /** @import { Page } from '../view.js' */
@@ -110,7 +110,7 @@ function offer(what, { text, file }, page) {
   }
   /** @param {string} fileName */
   function download(fileName) {
-    save(new Blob([text]), fileName)
+    saveText(text, fileName)
     done()
   }
   return h(

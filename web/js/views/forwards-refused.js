@@ -33,10 +33,10 @@ export function payloadOf({ payload = '', payload_base64: binary, size }, most) 
 }
 
 /** @param {Stuck} it @param {Page} page @param {number} most characters of the payload */
-const message = (it, page, most) => [
+const message = (it, page, most, lead = '') => [
   h(
     'p.name',
-    'Stuck at ',
+    lead,
     h('b', name(it.topic, most)),
     it.client_id && ` from ${name(it.client_id)}`,
     ', published ',
@@ -45,19 +45,21 @@ const message = (it, page, most) => [
   payloadOf(it, most),
 ]
 
-/** Shows the message at which a sink is stuck, if there is one. @param {Forward} it @param {Page} page */
-export const stuckMessage = ({ name: forward, stuck }, page) =>
-  stuck &&
-  h(
+/** Shows the message at which a sink waits, if there is one. @param {Forward} it @param {Page} page */
+export function stuckMessage({ name: forward, stuck, first }, page) {
+  const waiting = stuck ?? first
+  if (!waiting) return undefined
+  return h(
     'div.stuck',
-    { key: stuck.id },
-    message(stuck, page, 200),
+    { key: waiting.id },
+    message(waiting, page, 200, stuck ? 'Stuck at ' : 'First in the queue: '),
     page.may('operate') &&
       h(
         'p',
-        button('Skip…', () => askToSkip(forward, stuck, page)),
+        button('Skip…', () => askToSkip(forward, waiting, page)),
       ),
   )
+}
 
 /** @param {string} forward @param {Stuck} stuck @param {Page} page */
 const askToSkip = (forward, stuck, page) =>

@@ -68,7 +68,7 @@ func TestRemoveFromTheMiddle(t *testing.T) {
 				m := packet.Message{Topic: "t", QoS: 1, Payload: fmt.Append(nil, step)}
 				m.Expiry, m.HasExpiry = uint32(1+r.IntN(4)), r.IntN(2) == 0
 				if m.HasExpiry {
-					x.deadline = now.Load() + m.Expiry
+					x.deadline = now.Load() + m.Expiry + 1
 				}
 				p, _ := packet.NewPublish(&m, now.Load())
 				to := store.Target{To: sessions[i], QoS: 1, Group: group, Flags: uint8(min(group, 1)) * store.Shared}
