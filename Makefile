@@ -8,7 +8,7 @@ PACKAGES ?= ./test/serve ./test/... ./broker ./cmd/... ./internal/cluster/... ./
 # The dependency cockroachdb/swiss does not compile with Go 1.28 or later. Only then is another toolchain downloaded.
 GO_MINOR := $(shell $(GO) env GOVERSION 2>/dev/null | sed -n 's/.*go1\.\([0-9]*\).*/\1/p')
 ifeq ($(shell [ 0$(GO_MINOR) -ge 28 ] && echo unsupported),unsupported)
-export GOTOOLCHAIN := go1.26.8
+export GOTOOLCHAIN := go1.26.12
 endif
 
 # `myelin version` prints these. They are empty without git.

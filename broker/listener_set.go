@@ -1,23 +1,27 @@
 package broker
 
 import (
+	"crypto/tls"
 	"fmt"
 	"log/slog"
 	"net"
+	"net/netip"
 	"net/url"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 
+	"github.com/myelin-mqtt/myelin/internal/base/resolve"
 	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
 	"github.com/myelin-mqtt/myelin/internal/core/transport"
 )
 
 // listenerSet has the listeners of a broker. It is safe for concurrent use.
 type listenerSet struct {
-	net *transport.Server
-	log *slog.Logger
+	net     *transport.Server
+	log     *slog.Logger
+	options func() *Options
 
 	mu      sync.Mutex // guards the fields below
 	open    []*transport.Listener
@@ -65,9 +69,26 @@ func (ls *listenerSet) listen(l Listener, onlyIPv4 bool) (string, error) {
 }
 
 func (ls *listenerSet) openSocket(s *listenerState, a Access) (*transport.Listener, error) {
+	if o := ls.options(); o.Authenticator == nil && !o.AllowUnauthenticated && s.admitsOtherMachines(a) {
+		return nil, fmt.Errorf("listen %s: every machine could connect; set Options.Authenticator or Options.AllowUnauthenticated", s.URL)
+	}
 	return ls.net.Listen(s.URL, transport.ListenOptions{
 		OnlyIPv4: s.onlyIPv4, Access: transport.Access(a), Socket: transport.Socket(s.Socket), Data: s, TLS: s.TLS, Open: s.Open,
 	})
+}
+
+// admitsOtherMachines reports whether any machine that reaches the listener's address may connect.
+func (l *Listener) admitsOtherMachines(a Access) bool {
+	onlySome := len(a.Allow) > 0 && !slices.ContainsFunc(a.Allow, func(p netip.Prefix) bool { return p.Bits() == 0 })
+	if onlySome || (l.TLS != nil && l.TLS.ClientAuth == tls.RequireAndVerifyClientCert) {
+		return false
+	}
+	if l.Open != nil {
+		bound, isTCP := l.Open.Addr().(*net.TCPAddr)
+		return isTCP && !bound.IP.IsLoopback()
+	}
+	u, err := url.Parse(l.URL) // the transport reports an error
+	return err == nil && u.Host != "" && u.Scheme != "unix" && !resolve.IsLoopback(u.Hostname())
 }
 
 func (ls *listenerSet) logListening(ln *transport.Listener) {

@@ -18,12 +18,12 @@ import (
 // The response is expected on m.ResponseTopic. The default is a topic below response/CLIENT-ID/, or below the prefix
 // that the server suggests. Handlers whose filters match the topic get the response too. Request subscribes to the
 // topic, and leaves no subscription in a persistent session: it waits up to 250 ms to unsubscribe, even if ctx is done.
-// A subscription to exactly that topic stays only if this client has made it with Subscribe, because a server does not
-// tell what a resumed session has.
+// The subscription stays if the program has made it with Subscribe. It also stays if m.ResponseTopic or MQTT 3.1.1
+// names the topic and an earlier client has created the session, because a server does not tell what a session has.
 //
 // If ctx is done before the request was sent, the request is withdrawn, and the error matches [ErrNotSent]. After any
 // other timeout, the request may have run. To keep it from running later, it expires on the server at the deadline of
-// ctx, unless m.HasExpiry or m.Retain is set. That interval is rounded down to whole seconds, and is at least two. MQTT
+// ctx, unless m.HasExpiry or m.Retain is set. That interval is a whole second shorter, but at least two seconds. MQTT
 // still requires a message that was sent into a broken connection to be sent again in the same session.
 //
 // Before MQTT 5.0, a request does not expire on the server, and carries neither its response topic nor Correlation

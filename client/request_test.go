@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -60,7 +61,7 @@ func TestRequestExpiresWithItsDeadline(t *testing.T) {
 		timeout   time.Duration
 		own, want uint32
 	}{
-		{3 * time.Second, 0, 3}, {2999 * time.Millisecond, 0, 3}, {2500 * time.Millisecond, 0, 2},
+		{5 * time.Second, 0, 4}, {4999 * time.Millisecond, 0, 4}, {2500 * time.Millisecond, 0, 2},
 		{time.Second, 0, 2}, {time.Second, 60, 60},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -203,21 +204,48 @@ func TestRequestLeavesNoSubscription(t *testing.T) {
 			t.Fatal(err)
 		}
 		topics := map[string]bool{}
-		for range 2 {
+		for _, isResumed := range []bool{false, true} {
 			c := connect(t, url, client.Options{Version: v, ClientID: "c", SessionExpiry: time.Hour})
 			a, err := c.Request(ctx(t), &client.Message{Topic: "ask", QoS: 1})
 			if err != nil {
 				t.Fatal(err)
 			}
 			topics[a.Topic] = true
-			wantTimeout(t, <-requestWithin(t, c, 0, client.Message{Topic: "ask", ResponseTopic: "late"}), true)
+			if !isResumed {
+				wantTimeout(t, <-requestWithin(t, c, 0, client.Message{Topic: "ask", ResponseTopic: "late"}), true)
+			}
 			c.Close()
-			wait.Until(t, "no subscription", func() bool { return len(filtersOf(b, "c")) == 0 })
+			if !isResumed || v == packet.V5 { // only then does the client know that the subscription is its own
+				wait.Until(t, "no subscription", func() bool { return len(filtersOf(b, "c")) == 0 })
+			}
 		}
 		if len(topics) != 1 { // or each crash during a request would leave another subscription
 			t.Errorf("%v: got the response topics %v, want the same for each run", v, topics)
 		}
 	}
+}
+
+func TestRequestKeepsTheSubscriptionOfAResumedSession(t *testing.T) {
+	b, url := serve(t, broker.Options{})
+	if err := connect(t, url, client.Options{}).Respond(ctx(t), client.Filter("ask", 1), echoRequest); err != nil {
+		t.Fatal(err)
+	}
+	o := client.Options{ClientID: "recorder", SessionExpiry: time.Hour}
+	c := connect(t, url, o)
+	if _, err := c.Subscribe(ctx(t), func(*client.Received) {}, client.Filter("state", 1)); err != nil {
+		t.Fatal(err)
+	}
+	c.Close()
+	var hasReading atomic.Bool
+	o.OnMessage = func(m *client.Received) { hasReading.Store(string(m.Payload) == "reading") }
+	c = connect(t, url, o)
+	if _, err := c.Request(ctx(t), &client.Message{Topic: "ask", ResponseTopic: "state", QoS: 1}); err != nil {
+		t.Fatal(err)
+	}
+	if err := b.Publish(ctx(t), broker.Message{Topic: "state", Payload: []byte("reading"), QoS: 1}); err != nil {
+		t.Fatal(err)
+	}
+	wait.Until(t, "the reading", hasReading.Load)
 }
 
 func TestOwnCorrelation(t *testing.T) {

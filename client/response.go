@@ -16,7 +16,8 @@ import (
 )
 
 // Request subscribes to a response topic while requests wait on it, and unsubscribes after the last one. If the program
-// has subscribed to the same topic, Request shares that subscription and leaves it alone.
+// has subscribed to the same topic, Request shares that subscription and leaves it alone. An earlier client of the
+// session may have done that too, so in an inherited session Request unsubscribes only from topics that it generates.
 
 // unsubackTime is how long a finished request waits for its subscription to leave a persistent session.
 const unsubackTime = 250 * time.Millisecond
@@ -38,7 +39,8 @@ type responseTopic struct {
 	call  *call // its latest SUBSCRIBE, or nil
 	// stays is set for the client's own topic in a session that ends with the connection. Such a subscription cannot
 	// be left behind, so it is kept for the next request.
-	stays bool
+	stays       bool
+	isGenerated bool
 	// turn admits one request at a time before MQTT 5.0, where nothing ties a response to its request.
 	turn chan struct{}
 }
@@ -103,7 +105,7 @@ func (c *Client) useResponseTopic(name string, isGenerated bool) *responseTopic 
 	defer c.mu.Unlock()
 	t := c.requests.topics[name]
 	if t == nil {
-		t = &responseTopic{name: name, stays: isGenerated && c.o.SessionExpiry == 0, turn: make(chan struct{}, 1)}
+		t = &responseTopic{name: name, stays: isGenerated && c.o.SessionExpiry == 0, isGenerated: isGenerated, turn: make(chan struct{}, 1)}
 		if c.requests.topics == nil {
 			c.requests.topics = map[string]*responseTopic{}
 			c.requests.wait = map[responseKey]chan *Received{}
@@ -155,6 +157,11 @@ func (c *Client) releaseResponseTopic(t *responseTopic) {
 	delete(c.requests.topics, t.name)
 	c.routes = routes{}
 	if g := c.subscriberOf(t.name); g == nil || !g.responses {
+		c.mu.Unlock()
+		return
+	}
+	if c.unclaimed.inherited && !t.isGenerated {
+		c.unsubscribe(t.name) // only the handler; later messages are the program's
 		c.mu.Unlock()
 		return
 	}

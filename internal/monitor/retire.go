@@ -15,7 +15,9 @@ import (
 // FreeName lets the next probe with this name start without a history. Call it before a new probe is stored. It does
 // nothing if a probe has the name.
 func (s *Service) FreeName(name string) {
-	s.CatchUp() // it may just have been removed
+	if s.Monitor.allJobs()[name] != nil { // only then, or a series of new probes would take quadratic time
+		s.CatchUp() // it may just have been removed
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.Monitor.allJobs()[name] == nil {

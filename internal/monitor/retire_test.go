@@ -67,6 +67,24 @@ func TestNewProbeStartsEmpty(t *testing.T) {
 }
 
 // expectHistory checks the name under which the history has its only run and the event of that run.
+// Each refresh takes time for every stored probe, so a series of new probes must not cause one each.
+func TestANewNameLeavesPendingChangesAlone(t *testing.T) {
+	c, err := Read(filepath.Join(t.TempDir(), "monitor.yaml"), []byte("probes: [{name: old, target: 'mqtt://127.0.0.1:1'}]"), Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s, err := Open(c, "test", quiet())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	s.isBehind.Store(true)
+	s.FreeName("new")
+	if !s.isBehind.Load() {
+		t.Error("the name of a new probe has caused a refresh")
+	}
+}
+
 func expectHistory(t *testing.T, h *series.Store, kept bool) {
 	t.Helper()
 	names := []string{h.Series()[0].Probe}

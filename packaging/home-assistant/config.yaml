@@ -7,6 +7,7 @@ arch: [aarch64, amd64]
 startup: system
 services: ["mqtt:provide"]
 discovery: [mqtt]
+supervisor_api_tcp: true # the broker reaches the Supervisor over TCP, with a token
 auth_api: true # to check the users of Home Assistant
 map: ["app_config:rw", "ssl:ro"]
 timeout: 20 # a stop may take 13 s

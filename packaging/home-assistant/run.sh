@@ -6,6 +6,8 @@ export MYELIN_CONFIG="${ADDON_ROOT:-}/config/myelin.yaml" MYELIN_DATA="$data/mye
 MYELIN_TLS_NAMES=$(jq -er .address "$data/options.json")
 export MYELIN_TLS_NAMES
 export MYELIN_LIMITS_MAX_SUBSCRIPTIONS=100000 # Home Assistant subscribes to the topics of each entity
+# Without the Supervisor's API, the broker still serves its own users. It needs a token file that is not empty.
+SUPERVISOR_TOKEN=${SUPERVISOR_TOKEN:-none}
 
 # supervisor METHOD PATH [CURL_OPTION...] calls the Supervisor's API.
 supervisor() {

@@ -134,14 +134,10 @@ func TestDoubtfulForwards(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "myelin.yaml")
 	for text, want := range map[string]string{
 		bridge + "except: ['cameras/+']":                        "",
-		bridge + "except: ['cameras/*']":                        ":2: bridge b treats the *",
-		bridge + "except: a/b, c/d":                             "comma included",
-		bridge + "out: a/b, c/d":                                "comma included",
-		bridge + "except: [“a/b”]":                              "typographic",
-		bridge + "except: ['a/{b}']":                            "braces",
+		bridge + "out: a/b, c/d":                                "exactly these characters",
 		"sinks: [{name: s, topics: ['a/{b}'], prometheus: {}}]": "",
-		"sinks: [{name: s, topics: ['{b}/*'], prometheus: {}}]": "sink s treats the *",
-		"history: {topics: ['z/{device}']}":                     "the history treats the braces",
+		"sinks: [{name: s, topics: ['{b}/*'], prometheus: {}}]": `sink s: "{b}/*"`,
+		"history: {topics: ['z/{device}']}":                     `the history: "z/{device}"`,
 		"history: {keep: 365d}":                                 "no topics",
 		"history: {topics: [a], keep: 12m}":                     "only 12m",
 	} {

@@ -165,6 +165,13 @@ func (g gap) start(t *testing.T) {
 	if url != "" || !strings.Contains(log, g.cause) {
 		t.Fatalf("got a listener on %q and this log, want a refusal with %q:\n%s", url, g.cause, log)
 	}
+	if g.remove != nil && g.risk != "" { // the check must say beforehand what the start refuses
+		must(os.WriteFile("open.yaml", []byte(onLoopback), 0o600))
+		_, _, notes := tryCommand(t, strings.NewReader(""), "config", "check", "--config", "open.yaml")
+		if !strings.Contains(notes, g.cause) {
+			t.Errorf("config check says %q, want %q", notes, g.cause)
+		}
+	}
 	if g.risk == "" {
 		return
 	}

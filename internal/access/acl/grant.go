@@ -134,9 +134,12 @@ func (g *granted) rule(ofRole bool) (*rule, error) {
 		return nil, errors.New("it has no topics")
 	}
 	for _, t := range g.Topics {
-		if err := x.addTopic(t); err != nil {
+		if err := x.addTopic(t, t); err != nil {
 			return nil, err
 		}
+	}
+	if !x.Allow {
+		x.coverMistyped()
 	}
 	return x, nil
 }

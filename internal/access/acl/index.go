@@ -81,7 +81,7 @@ func (p *places) buildIndex(rules []*rule, subscribe bool) {
 func (p *pattern) literalPrefix() (levels []string) {
 	for i := range p.levels {
 		l := &p.levels[i]
-		if l.kind != word || l.glob || len(l.parts) != 1 || l.parts[0].what != none || len(levels) == maxLevels {
+		if l.kind != word || len(l.parts) != 1 || l.parts[0].what != none || len(levels) == maxLevels {
 			break
 		}
 		levels = append(levels, l.parts[0].text)
@@ -176,7 +176,7 @@ func newIndex(rules []*rule) *index {
 	}
 	for i, r := range rules {
 		at := int32(i)
-		if r.everybody() || r.meantUsers != nil { // Decide checks the meant users
+		if r.everybody() {
 			x.everybody.add(at, r)
 		}
 		for _, u := range r.Users {

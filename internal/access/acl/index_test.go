@@ -9,6 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/myelin-mqtt/myelin/internal/core/dialect"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -73,7 +74,11 @@ func policies(t *rapid.T) string {
 			"    anonymous: true\n", "    anonymous: true\n    users: eve\n"))
 		b.WriteString("    topics:\n")
 		for range rapid.IntRange(1, 3).Draw(t, "topics") {
-			fmt.Fprintf(&b, "      - %q\n", filters(t, "%u", "%c", "x-%u"))
+			filter := filters(t, "%u", "%c", "x-%u")
+			if verb == "deny" {
+				filter = dialect.Literal + filter // it may end with a slash
+			}
+			fmt.Fprintf(&b, "      - %q\n", filter)
 		}
 		if verb == "allow" {
 			b.WriteString(one("qos", "", "    qos: 1\n"))

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/core/dialect"
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
@@ -125,42 +126,16 @@ func (o openTopics) shadow(denial *rule) (before *rule, what string) {
 
 func (r *rule) lintTopics(warn func(what, hint string)) {
 	for _, t := range r.Topics {
-		if what, hint := r.mistake(t); what != "" {
-			warn(what+alsoDenies(r.meantFilters(t)), hint)
+		if covering := dialect.Covering(t, rolePlaceholders); r.ofRole && covering != nil {
+			_, hint := dialect.Mistyped(t, rolePlaceholders)
+			warn(fault.Quote(t)+" is not understood, so it also denies "+strings.Join(covering, " and "), hint)
 		}
 	}
 }
 
-// alsoDenies ends a warning with what a mistyped filter or name is taken to mean.
-func alsoDenies(meant []string) string {
-	if len(meant) == 0 {
-		return ""
-	}
-	return ", so it also denies " + strings.Join(meant, " and ")
-}
-
-// LintFilter returns a warning and a hint if the valid topic filter t is probably mistyped, and empty strings
-// otherwise. The warning has no subject: the caller puts the name of the setting in front of it.
-func LintFilter(t string) (what, hint string) {
-	switch {
-	case strings.Contains(t, ","):
-		return "treats " + fault.Quote(t) + " as one topic, comma included", "write a list, such as [a/b, c/d], or a rule for each topic"
-	case strings.Contains(t, "*"):
-		return "treats the * in " + fault.Quote(t) + " as a literal character", "write + for one level, or # for all further levels"
-	case strings.IndexAny(t, typographicQuotes) == 0:
-		return "treats the typographic quotes in " + fault.Quote(t) + " as part of the topic", `write straight quotes: "a/b"`
-	}
-	return "", ""
-}
-
 func (r *rule) lintUsers(exists func(string) bool, warn func(what, hint string)) {
 	for _, u := range r.Users {
-		switch {
-		case exists != nil && exists(u):
-		case meantUsers(u) != nil:
-			warn("has the mistyped user name "+fault.Quote(u)+", so it also applies to "+strings.Join(meantUsers(u), " and "),
-				"write a list, such as [guest, kid], without * or typographic quotes; or give the users a role")
-		case exists != nil:
+		if exists != nil && !exists(u) {
 			warn("names the user "+fault.Quote(u)+", who is not in the password file", "correct the name, or remove it")
 		}
 	}

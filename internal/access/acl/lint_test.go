@@ -14,13 +14,9 @@ func TestLint(t *testing.T) {
 		want   string // "": no doubt
 	}{
 		{secret + ", " + all, nil, ""},
-		{"{deny: both, topics: 'a, b'}", nil, `r.yaml:3: the denial has a comma in "a, b", so it also denies a and b`},
-		{"{deny: both, topics: 'secret/*'}", nil, `a * in "secret/*"`},
 		{"{allow: both, topics: 'secret/*'}", nil, ""},
-		{"{deny: both, topics: a, users: 'guest, kid'}", nil, `"guest, kid", so it also applies to guest and kid`},
-		{"{deny: both, topics: a, users: 'guest*'}", nil, `the mistyped user name "guest*"`},
 		{"{deny: both, topics: a, users: ['CN=a,O=b', eve]}", nil, ""},
-		{"{deny: both, topics: a, users: [ada, 'a,b']}", onlyAda, ""},
+		{"{deny: both, topics: a, users: [ada, '$literal/a,b']}", onlyAda, ""},
 		{"{deny: both, topics: a, users: [ada, eve]}", onlyAda, `"eve", who is not in the password file`},
 		{"{deny: both, topics: a, roles: [kid, guest]}", nil, `the role "guest", which no user has`},
 		{all + ", " + secret, nil, "never applies to publishing, because line 3"},

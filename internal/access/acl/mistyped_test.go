@@ -1,54 +1,56 @@
 package acl
 
 import (
+	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/myelin-mqtt/myelin/internal/core/dialect"
 )
 
-func TestAMistypedDenialDeniesWhatItMeans(t *testing.T) {
-	// With these rules, the policy is long enough for its index.
-	filler := strings.Repeat("  - {deny: both, topics: other}\n", fewRules)
-	for _, x := range []struct{ denial, denied, allowed string }{
-		{"topics: locks/*", "locks/door locks/a/b locks/*", "locks locksmith"},
-		{"topics: home/*/lock", "home/hall/lock", "home/hall/lamp home/a/b/lock"},
-		{"topics: home/**/lock", "home/a/b/lock", "garden/lock"},
-		{"topics: home/lock*", "home/lock home/lock2/set", "home/lamp"},
-		{"topics: 'home/*-l*k/set'", "home/door-lock/set", "home/door-lamp/set home/lock/set"},
-		{"topics: locks/door, alarm/#", "locks/door alarm/off", "locks/gate"},
-		{"topics: “locks/door”", "locks/door", "locks"},
-		{"topics: c/${username}/config", "c/guest/config", "c/ada/config"},
-		{"topics: c/{clientid}/config", "c/phone/config", "c/lamp/config"},
-		{"topics: c/{site}", "c/oslo", "c/oslo/lamp"},
-		{"topics: c/%u-*", "c/guest-1", "c/ada-1"},
-		{"topics: locks/#\n    users: kid, guest", "locks/door", "lamp"},
-		{"topics: locks/#\n    users: gu*", "locks/door", "lamp"},
-		{"topics: locks/#\n    users: kid, ada*", "", "locks/door"},
-		{"topics: locks/#\n    users: CN=a,guest", "", "locks/door"},
-	} {
-		p := parsed(t, "r.yaml", "rules:\n"+filler+"  - deny: both\n    "+x.denial+"\n  - {allow: both, topics: '#'}\n")
-		for want, topics := range map[bool]string{false: x.denied, true: x.allowed} {
-			for name := range strings.FieldsSeq(topics) {
-				for _, publish := range []bool{true, false} {
-					if got := p.Decide(&Query{User: "guest", Client: "phone", Topic: name, Publish: publish}); got.Allow != want {
-						t.Errorf("%s: %s, publish %t: got %+v, want Allow to be %t", x.denial, name, publish, got, want)
-					}
-				}
+// mistypedFilters are denials in the syntax of other programs, each with a topic that it means.
+var mistypedFilters = map[string]string{
+	"locks/": "locks/door", "locks/>": "locks/a/b", "locks.>": "locks/door", "locks/*": "locks/a/b", "home/*/lock": "home/hall/lock",
+	"home/**/lock": "home/a/b/lock", "home/lock*": "home/lock2/set", "lamp; locks/door": "locks/door", "lamp, alarm/#": "alarm/off",
+	"“locks/door”": "locks/door", "c/${username}/config": "c/guest/config", "c/{site}": "c/oslo", "c/%U": "c/guest",
+}
+
+func mayPublish(p *Policy, name string) bool {
+	return p.Decide(&Query{User: "guest", Client: "phone", Topic: name, Publish: true}).Allow
+}
+
+func TestAFileWithAMistypedDenialIsRefused(t *testing.T) {
+	for filter, meant := range mistypedFilters {
+		for name, form := range map[string]string{
+			"r.yaml": "rules: [{deny: both, topics: '%s'}, {allow: both, topics: '#'}]",
+			"acl":    "pattern deny %s\npattern readwrite #\n",
+		} {
+			if _, err := Parse(name, Auto, fmt.Appendf(nil, form, filter)); err == nil || !strings.Contains(err[0].Hint, dialect.Literal) {
+				t.Errorf("%s in %s: got %v, want a refusal that shows the literal form", filter, name, err)
+			}
+			p := parsed(t, name, fmt.Sprintf(form, dialect.Literal+filter))
+			if !mayPublish(p, meant) || (!strings.Contains(filter, "#") && mayPublish(p, filter)) {
+				t.Errorf("%s in %s: the literal form does not deny just that topic", filter, name)
 			}
 		}
 	}
-}
-
-func TestEverySourceOfRulesDeniesWhatIsMeant(t *testing.T) {
-	grant, err := ParseGrant("token", []byte(`[{"deny": "both", "topics": ["locks/*"]}, {"allow": "both", "topics": ["#"]}]`))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, p := range []*Policy{grant, parsed(t, "acl", "topic deny locks/*\ntopic #\n")} {
-		if got := p.Decide(&Query{Publish: true, Topic: "locks/door"}); got.Allow {
-			t.Errorf("%s: got %+v, want a denial", p.Name, got)
+	for _, users := range []string{"kid, guest", "gu*"} {
+		if _, err := Parse("r.yaml", Auto, fmt.Appendf(nil, "rules: [{deny: both, topics: a, users: '%s'}]", users)); err == nil {
+			t.Errorf("the users %q are accepted", users)
 		}
 	}
-	if got := parsed(t, "acl", "topic locks/*\n").Decide(&Query{Publish: true, Topic: "locks/door"}); got.Allow {
-		t.Errorf("a mistyped allow rule: got %+v, want a denial", got)
+	parsed(t, "r.yaml", "rules: [{deny: both, topics: [homie/+/$state, 'c/%u/#', /a, a%20b], users: ['CN=a,O=b', '$literal/a,b']}]")
+}
+
+func TestAMistypedDenialInATokenCoversWhatItCanMean(t *testing.T) {
+	for filter, meant := range mistypedFilters {
+		rules := fmt.Appendf(nil, `[{"deny": "both", "topics": [%q]}, {"allow": "both", "topics": ["#"]}]`, filter)
+		grant, err := ParseGrant("token", rules)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if mayPublish(grant, meant) || mayPublish(grant, "garden/pump") != (filter != "locks.>") {
+			t.Errorf("%s: want %s to be denied, and other branches to stay open", filter, meant)
+		}
 	}
 }

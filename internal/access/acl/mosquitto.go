@@ -9,6 +9,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/readable"
+	"github.com/myelin-mqtt/myelin/internal/core/dialect"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -92,7 +93,15 @@ func (m *mosquitto) rule(n int, verb, rest string) {
 			return
 		}
 	}
-	p, err := newPattern(rest, verb == "topic")
+	plain := rest
+	if !r.Allow {
+		var what, hint string
+		if plain, what, hint = dialect.Protecting(rest, namePlaceholders); what != "" {
+			m.fault(n, "the denial "+what, withPlaceholders(rest, hint))
+			return
+		}
+	}
+	p, err := newPattern(plain, verb == "topic")
 	if err != nil {
 		m.fault(n, fmt.Sprintf("topic filter %s: %v", fault.Quote(rest), err), "")
 		return

@@ -26,7 +26,6 @@ type pattern struct {
 // level is one level of a pattern.
 type level struct {
 	kind  kind
-	glob  bool   // a * in its text stands for any text; see mistyped.go
 	parts []part // set only if kind is word
 }
 
@@ -195,9 +194,6 @@ func plain(name string) bool {
 
 // is reports whether a level without wildcards equals s.
 func (l *level) is(s string, w *placeholderValues) bool {
-	if l.glob {
-		return matchesGlob(l.text(w), s)
-	}
 	for i := range l.parts {
 		text := w.value(&l.parts[i])
 		if !strings.HasPrefix(s, text) {

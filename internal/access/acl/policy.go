@@ -62,14 +62,13 @@ type Rule struct {
 // rule is a Rule that is prepared for decisions.
 type rule struct {
 	Rule
-	label      string     // name and line, for the log and `acl explain`
-	plain      bool       // not for clients with + or # in their user name or client identifier
-	stray      bool       // Mosquitto's `pattern` without a placeholder, after a line `user`
-	coversAll  bool       // see Superuser
-	ofRole     bool       // it belongs to a stored role, and may use attributes
-	patterns   []pattern  // of Topics, and in a denial also of what mistyped ones mean
-	meantUsers []string   // in a denial: what the mistyped names in Users mean
-	when       *condition // nil: always
+	label     string     // name and line, for the log and `acl explain`
+	plain     bool       // not for clients with + or # in their user name or client identifier
+	stray     bool       // Mosquitto's `pattern` without a placeholder, after a line `user`
+	coversAll bool       // see Superuser
+	ofRole    bool       // it belongs to a stored role, and may use attributes
+	patterns  []pattern  // of Topics, and in a denial also of those that cover mistyped ones
+	when      *condition // nil: always
 }
 
 // setAction sets the actions that the rule covers. It reports whether word is "publish", "subscribe" or "both".
@@ -79,9 +78,9 @@ func (r *rule) setAction(word string) bool {
 	return r.Publish || r.Subscribe
 }
 
-// addTopic adds a topic filter, which may contain placeholders.
-func (r *rule) addTopic(filter string) error {
-	p, err := parsePattern(filter, r.placeholders())
+// addTopic adds a topic filter, which may contain placeholders. plain is the filter without dialect.Literal.
+func (r *rule) addTopic(filter, plain string) error {
+	p, err := parsePattern(plain, r.placeholders())
 	if err == nil && p.ambiguous {
 		err = errTwoNames
 	}
@@ -167,7 +166,7 @@ func (p *Policy) Decide(q *Query) Decision {
 	for at := popLowest(lists); at >= 0; at = popLowest(lists) {
 		r := p.rules[at]
 		d.Work++
-		if r.topic(q, &w) != match || (r.meantUsers != nil && !r.concerns(q.User, roles.roles)) {
+		if r.topic(q, &w) != match {
 			continue
 		}
 		if r.when != nil {
@@ -217,9 +216,6 @@ func (p *Policy) factsOf(q *Query) *facts {
 // concerns reports whether the rule applies to a user with these roles.
 func (r *rule) concerns(user string, roles []string) bool {
 	if r.everybody() || (r.Anonymous && user == "") {
-		return true
-	}
-	if slices.ContainsFunc(r.meantUsers, func(glob string) bool { return matchesGlob(glob, user) }) {
 		return true
 	}
 	return slices.Contains(r.Users, user) || slices.ContainsFunc(r.Roles, func(x string) bool { return slices.Contains(roles, x) })
@@ -346,7 +342,6 @@ func (r *rule) why(m mismatch, q *Query) string {
 func (p *Policy) finish(roles map[string][]string) {
 	for _, r := range p.rules {
 		p.noteImported(r.When)
-		r.denyWhatIsMeant()
 		r.label = r.File + ":" + strconv.Itoa(r.Line)
 		if r.Name != "" {
 			r.label = r.Name + " (" + r.label + ")"

@@ -14,6 +14,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/setting"
 	"github.com/myelin-mqtt/myelin/internal/base/yamlfile"
+	"github.com/myelin-mqtt/myelin/internal/core/dialect"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/topic"
 )
@@ -241,7 +242,14 @@ func (r *reader) rule(n *yaml.Node) {
 		bad("topics", "topics is empty", "list some")
 	}
 	for _, filter := range t.Topics {
-		if err := x.addTopic(filter); err != nil {
+		plain := filter
+		var what, hint string
+		if !x.Allow && !r.ofRole { // for a role, see Mistyped
+			plain, what, hint = dialect.Protecting(filter, namePlaceholders)
+		}
+		if what != "" {
+			bad("topics", "the denial "+what, withPlaceholders(filter, hint))
+		} else if err := x.addTopic(filter, plain); err != nil {
 			bad("topics", err.Error(), "")
 		}
 	}
@@ -273,6 +281,13 @@ func (r *reader) audience(x *rule, has func(key string) bool, bad func(key, what
 	}
 	if has("roles") && len(x.Roles) == 0 {
 		bad("roles", "roles is empty", hint)
+	}
+	for i := 0; i < len(x.Users) && !x.Allow; i++ {
+		name, what, hint := deniedUser(x.Users[i])
+		x.Users[i] = name
+		if what != "" {
+			bad("users", "the denial "+what, hint)
+		}
 	}
 	if slices.Contains(x.Users, "") {
 		bad("users", "the user name is empty", "for clients without a user name, write `anonymous: true`")

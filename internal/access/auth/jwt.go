@@ -102,7 +102,7 @@ func (m *jwt) read() (take func(), err error) {
 			faults = append(faults, readFault(f.Name, "the token keys", err)...)
 			continue
 		}
-		keys, err := parseTokenKeys(text)
+		keys, err := parseTokenKeys(text, m.log.With("file", f.Name))
 		if err == nil && keys[0].bare {
 			err = m.checkBareSecret(f)
 		}

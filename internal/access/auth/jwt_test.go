@@ -247,11 +247,11 @@ func TestKeyFiles(t *testing.T) {
 		`{"kty":"OKP","crv":"Ed25519","alg":"HS256",` +
 			`"x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}`: `no key for signatures: the key does not match its algorithm "HS256"`,
 	} {
-		if keys, err := parseTokenKeys([]byte(text)); err == nil || err.Error() != want {
+		if keys, err := parseTokenKeys([]byte(text), unlogged); err == nil || err.Error() != want {
 			t.Errorf("%q: %v %v, want %s", text, keys, err, want)
 		}
 	}
-	if keys, err := parseJWKs([]byte(`{"keys":[{"kty":"oct","k":"`+strings.Repeat("A", 64)+`"}]}`), false); err == nil {
+	if keys, err := parseJWKs([]byte(`{"keys":[{"kty":"oct","k":"`+strings.Repeat("A", 64)+`"}]}`), false, unlogged); err == nil {
 		t.Error("a secret from a URL", keys)
 	}
 }
@@ -360,7 +360,7 @@ func FuzzToken(f *testing.F) {
 	f.Add(strings.Replace(good, ".", "..", 1))
 	f.Add("eyJhbGciOiJub25lIn0.e30.")
 	f.Add(`eyJhbGciOiJIUzI1NiIsImNyaXQiOlsiYjY0Il0sImI2NCI6ZmFsc2V9.e30.AAAA`)
-	keys, err := parseTokenKeys([]byte(macKey))
+	keys, err := parseTokenKeys([]byte(macKey), unlogged)
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -396,7 +396,7 @@ func FuzzTokenKeys(f *testing.F) {
 	f.Add(`{"keys":[{"kty":"oct","k":"AAAA"},{"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}`)
 	f.Add("-----BEGIN PUBLIC KEY-----\nMCowBQYDK2VwAyEAGb9ECWmEzf6FQbrBZ9w7lshQhqowtrbLDFw4rXAxZuE=\n-----END PUBLIC KEY-----\n")
 	f.Fuzz(func(t *testing.T, text string) {
-		keys, err := parseTokenKeys([]byte(text))
+		keys, err := parseTokenKeys([]byte(text), unlogged)
 		if (err == nil) != (len(keys) > 0) {
 			t.Fatal("keys, or an error")
 		}
@@ -417,7 +417,7 @@ func TestPublicKeyIsNeverASecret(t *testing.T) {
 	const public = "MCowBQYDK2VwAyEAGb9ECWmEzf6FQbrBZ9w7lshQhqowtrbLDFw4rXAxZuE="
 	check := func(file string, usable bool) {
 		t.Helper()
-		keys, err := parseTokenKeys([]byte(file))
+		keys, err := parseTokenKeys([]byte(file), unlogged)
 		if (err == nil) != usable || (usable && keys[0].algs[0] != jose.EdDSA) {
 			t.Errorf("%.20q: %d keys, %v", file, len(keys), err)
 		}

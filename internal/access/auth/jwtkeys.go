@@ -13,6 +13,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"regexp"
 	"slices"
@@ -80,13 +81,13 @@ func newTokenKey(key any) (tokenKey, error) {
 
 // parseTokenKeys parses a file of keys for verifying tokens. The file may contain public keys and certificates in PEM,
 // a JWK, a JWK set, or a shared secret. A secret consists of the whole file except the final line break.
-func parseTokenKeys(file []byte) ([]tokenKey, error) {
+func parseTokenKeys(file []byte, log *slog.Logger) ([]tokenKey, error) {
 	text, _ := readable.Text(file) // a secret need not be text
 	switch trimmed := bytes.TrimSpace(text); {
 	case len(trimmed) == 0:
 		return nil, errors.New("the file is empty")
 	case bytes.HasPrefix(bytes.TrimSpace(file), []byte("{")), jsonObject.Match(trimmed):
-		return parseJWKs(trimmed, true)
+		return parseJWKs(trimmed, true, log)
 	case bytes.Contains(text, []byte("-----BEGIN ")):
 		return parsePEM(text)
 	case isPublic(file), isPublic(text): // as a secret, it would let everybody sign tokens
@@ -184,9 +185,9 @@ func parsePEM(text []byte) (keys []tokenKey, err error) {
 // maxKeys bounds the keys of a JWK set.
 const maxKeys = 1000
 
-// parseJWKs parses a JWK or a JWK set [RFC 7517]. It skips unusable keys in a set. Symmetric keys are accepted only if
-// the parameter secrets is true.
-func parseJWKs(text []byte, secrets bool) ([]tokenKey, error) {
+// parseJWKs parses a JWK or a JWK set [RFC 7517]. It logs and skips unusable keys in a set. Symmetric keys are
+// accepted only if the parameter secrets is true.
+func parseJWKs(text []byte, secrets bool, log *slog.Logger) ([]tokenKey, error) {
 	var set struct {
 		Keys []json.RawMessage `json:"keys"`
 	}
@@ -201,9 +202,10 @@ func parseJWKs(text []byte, secrets bool) ([]tokenKey, error) {
 	}
 	var keys []tokenKey
 	last := errors.New("the set is empty")
-	for _, raw := range set.Keys {
+	for i, raw := range set.Keys {
 		k, err := parseJWK(raw, secrets)
 		if err != nil {
+			log.Info("a token key is skipped", "number", i+1, "err", err)
 			last = err
 			continue
 		}
@@ -215,9 +217,9 @@ func parseJWKs(text []byte, secrets bool) ([]tokenKey, error) {
 	return keys, nil
 }
 
-// withoutCertificates removes the members of a JWK that describe its certificate [RFC 7517, 4.6 to 4.9]. The broker
-// does not use them, and the library would refuse the key if it cannot parse one.
-func withoutCertificates(jwk []byte) []byte {
+// tidyJWK removes what the library would refuse without need: the padding of base64, and the members that describe the
+// key's certificate [RFC 7517, 4.6 to 4.9], which the broker does not use.
+func tidyJWK(jwk []byte) []byte {
 	var members map[string]json.RawMessage
 	if json.Unmarshal(jwk, &members) != nil {
 		return jwk // the library names the error
@@ -225,13 +227,19 @@ func withoutCertificates(jwk []byte) []byte {
 	for _, name := range []string{"x5c", "x5t", "x5t#S256", "x5u"} {
 		delete(members, name)
 	}
+	for _, name := range []string{"n", "e", "x", "y", "k"} {
+		var text string
+		if json.Unmarshal(members[name], &text) == nil {
+			members[name], _ = json.Marshal(strings.TrimRight(text, "=")) // a string cannot fail
+		}
+	}
 	jwk, _ = json.Marshal(members) // they have been decoded
 	return jwk
 }
 
 func parseJWK(raw []byte, secrets bool) (k tokenKey, err error) {
 	var j jose.JSONWebKey
-	if err := j.UnmarshalJSON(withoutCertificates(raw)); err != nil {
+	if err := j.UnmarshalJSON(tidyJWK(raw)); err != nil {
 		return k, err
 	}
 	if _, symmetric := j.Key.([]byte); symmetric && !secrets {

@@ -3,6 +3,7 @@ package auth
 import (
 	"encoding/base64"
 	"encoding/hex"
+	"log/slog"
 	"os"
 	"runtime"
 	"strings"
@@ -43,7 +44,7 @@ func TestPublicKeysInOtherFormatsAreRefused(t *testing.T) {
 		"RFC 4716":               "---- BEGIN SSH2 PUBLIC KEY ----\n" + ssh + "\n---- END SSH2 PUBLIC KEY ----\n",
 		"XML":                    "<RSAKeyValue><Modulus>xjlC</Modulus><Exponent>AQAB</Exponent></RSAKeyValue>",
 	} {
-		if _, err := parseTokenKeys([]byte(file)); err == nil || !strings.Contains(err.Error(), "public key") {
+		if _, err := parseTokenKeys([]byte(file), unlogged); err == nil || !strings.Contains(err.Error(), "public key") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -56,7 +57,7 @@ func TestSecretsKeepTheirBytes(t *testing.T) {
 		base64.StdEncoding.EncodeToString([]byte("-----BEGIN PRIVATE KEY-----\n" + macKey)),
 	} {
 		for _, end := range []string{"", "\n", "\r\n"} {
-			if keys, err := parseTokenKeys([]byte(want + end)); err != nil || string(keys[0].key.([]byte)) != want {
+			if keys, err := parseTokenKeys([]byte(want+end), unlogged); err != nil || string(keys[0].key.([]byte)) != want {
 				t.Errorf("%.20q: %v", want, err)
 			}
 		}
@@ -93,7 +94,7 @@ func TestABareSecretNeedsEvidence(t *testing.T) {
 
 func TestTheCertificateOfAJWKIsIgnored(t *testing.T) {
 	const jwk = `{"kty": "OKP", "crv": "Ed25519", "x": "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo", "x5c": ["AAAA"], "x5t": "?"}`
-	if keys, err := parseJWKs([]byte(`{"keys": [`+jwk+`]}`), false); len(keys) != 1 {
+	if keys, err := parseJWKs([]byte(`{"keys": [`+jwk+`]}`), false, unlogged); len(keys) != 1 {
 		t.Errorf("got %v and %v, want one key", keys, err)
 	}
 }
@@ -105,5 +106,16 @@ func TestATokenWithoutItsRulesAllowsNothing(t *testing.T) {
 	q := &broker.AccessRequest{Client: &broker.Client{Username: a.Username, Grant: a.Grant}, Topic: "locks/door"}
 	if got := acl.NewAuthorizer(nil).Access(q, nil); a.Code.Failed() || got != broker.Deny {
 		t.Errorf("got the login %v and the decision %v, want success and Deny", a.Code, got)
+	}
+}
+
+var unlogged = slog.New(slog.DiscardHandler)
+
+func TestAPaddedJWKIsAcceptedAndASkippedOneIsLogged(t *testing.T) {
+	const padded = `{"kty": "OKP", "crv": "Ed25519", "x": "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo="}`
+	var log strings.Builder
+	keys, err := parseJWKs([]byte(`{"keys": [`+padded+`, {"kty": "odd"}]}`), false, slog.New(slog.NewTextHandler(&log, nil)))
+	if len(keys) != 1 || !strings.Contains(log.String(), "skipped\" number=2") {
+		t.Errorf("got %v, %v and the log %q, want one key and a line about the second", keys, err, &log)
 	}
 }

@@ -147,7 +147,7 @@ func (s *keySet) fetch() ([]tokenKey, error) {
 	if err != nil {
 		return nil, err
 	}
-	keys, err := parseJWKs(text, false)
+	keys, err := parseJWKs(text, false, s.log.With("url", s.url))
 	for i := range keys {
 		keys[i].fetched = true
 	}

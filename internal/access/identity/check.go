@@ -92,9 +92,6 @@ func (u *User) Check() error {
 	}
 	for _, a := range u.Attributes {
 		err = cmp.Or(err, CheckName("an attribute", a.Name), checkText("the value", a.Value))
-		if strings.ContainsAny(a.Value, "+#/") {
-			err = cmp.Or(err, fmt.Errorf("attribute %s: a value is part of one level of a topic, without +, # and /", a.Name))
-		}
 	}
 	return err
 }

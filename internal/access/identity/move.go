@@ -51,8 +51,13 @@ func IsNote(key string) bool {
 	return isOurs && (kind == goneKind || kind == removedKind || kind == unshownKind)
 }
 
+// Follower is the part of a store.Catalog that HasUsers needs.
+type Follower interface {
+	Follow(prefix string, f func([]store.Record)) error
+}
+
 // HasUsers reports whether a catalog has a stored user.
-func HasUsers(c store.Catalog) (bool, error) {
+func HasUsers(c Follower) (bool, error) {
 	var found atomic.Bool // later changes reach the function, too
 	err := c.Follow(UserKey(""), func([]store.Record) { found.Store(true) })
 	return found.Load(), err

@@ -231,7 +231,7 @@ func (r *messageReader) samplesOf(values []reading.Reading, item string) (all []
 // readTime returns the time of the message or of its current element in Unix ms, or 0 if it has none.
 func (r *messageReader) readTime() (int64, error) {
 	v, err := r.evaluate(r.reader.time)
-	if v == nil {
+	if extract.IsMissing(v) {
 		return 0, err
 	}
 	x, err := extract.ReadTime(v, r.reader.zone, r.at)

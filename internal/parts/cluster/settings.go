@@ -17,6 +17,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/access/certs"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/readable"
+	"github.com/myelin-mqtt/myelin/internal/base/resolve"
 	"github.com/myelin-mqtt/myelin/internal/cluster"
 	"github.com/myelin-mqtt/myelin/internal/cluster/mesh"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
@@ -92,7 +93,7 @@ func finish(cfg *config.Config, places map[string]fault.Fault) (all fault.Faults
 		add("cluster.secret_file", "the cluster has both a secret and certificates", "remove one of them")
 	case certificates && (c.Cert == "" || c.Key == "" || c.CA == ""):
 		add("cluster.listen", "cluster.cert, cluster.key and cluster.ca must be set together", "set all three")
-	case !certificates && c.SecretFile == "" && !config.IsLoopback(host):
+	case !certificates && c.SecretFile == "" && !resolve.IsLoopback(host):
 		add("cluster.listen", "cluster.listen: a non-loopback address requires a secret or certificates",
 			"run `myelin cluster secret FILE`, copy the file to all nodes, and pass it with --cluster-secret-file")
 	}

@@ -126,7 +126,6 @@ tests:
 		"users in a role":            k.role("r", "[{allow: both, topics: [a], users: [ada]}]"),
 		"a misspelt attribute":       k.role("r", `[{deny: both, topics: ["%{site/a"]}]`),
 		"a wildcard as a name":       k.user("+", "tasmota", Fields{}),
-		"a wildcard as an attribute": k.user("new", "other", Fields{Attributes: []string{"site=#"}}),
 		"a line in an attribute":     k.user("new", "other", Fields{Attributes: []string{"a=b\nsite=oslo"}}),
 		"the topics of others":       k.user("homeassistant", "ESPHome", Fields{}),
 		"the group of all Tasmotas":  k.user("tasmotas", "tasmota", Fields{}),

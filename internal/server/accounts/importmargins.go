@@ -3,10 +3,10 @@ package accounts
 import (
 	"bytes"
 	"encoding/csv"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 )
 
 // People write a title above a table, and totals or remarks below it. None of that may become a user, and no user may
@@ -67,64 +67,102 @@ func filledCells(row []string) (filled []string) {
 	return filled
 }
 
-// summaryLabel matches what spreadsheets and people write at the start of a row of totals.
-var summaryLabel = regexp.MustCompile(
-	`(?i)^((grand |sub-?)?totals?|sum|summe|count|anzahl|gesamt|gesamtergebnis|ergebnis|totaal|totale)(:.*| \(?\d.*)?$`)
+// maxFooter is the most rows that a footer has.
+const maxFooter = 5
 
-// looksLikeSummary reports whether a row has the label of a row of totals, and nothing that only a device would have.
-func (x *item) looksLikeSummary() bool {
-	own := x.kind + strings.Join(x.Roles, "") + x.hash + x.sum + strings.Trim(x.chosen, "0123456789.,")
-	return own == "" && summaryLabel.MatchString(x.name)
+// rowShape has the features that the rows of a table share with each other, and not with a footer.
+type rowShape struct {
+	filled           []bool // by column
+	follows          bool   // no empty row precedes it
+	startsInLower    bool
+	startsWithLetter bool
+	words            int // of its name; for several rows, the most
+	hasDigit         bool
+	hasTextBesides   bool // beside its name, and apart from numbers
 }
 
-// footerText matches what people write below a table, such as "2 devices" or "Exported on 5 May".
-var footerText = regexp.MustCompile(`(?i)^(\d[\d.,]* (devices?|users?|clients?|sensors?|rows?|records?|entries|entry|items?|` +
-	`geräte?|benutzer|zeilen?|einträge)\b.*|(page \d|(exported|generated|printed|created) (on|at|by|from|\d)|end of ).*|` +
-	`.* \d\d?[./]\d\d?[./]\d{4}|.*: .*|[[:punct:]]{3,})$`)
+func shapeOf(name string, columns []column, row []string) rowShape {
+	first, _ := utf8.DecodeRuneInString(name)
+	s := rowShape{
+		startsInLower: unicode.IsLower(first), startsWithLetter: unicode.IsLetter(first),
+		words: len(strings.Fields(name)), hasDigit: strings.ContainsFunc(name, unicode.IsDigit),
+	}
+	for i, c := range columns {
+		var cell string
+		if i < len(row) && c.name != "user" && c.name != "notes" {
+			cell = strings.TrimSpace(row[i])
+		}
+		s.filled = append(s.filled, cell != "" && c.name != "password") // the import generates a missing password
+		s.hasTextBesides = s.hasTextBesides || strings.Trim(cell, "0123456789.,") != ""
+	}
+	return s
+}
 
-// footerFinder passes the rows of a table on, and marks totals and the footer. A row that looks like a remark is held
-// back, because it is a user if ordinary rows follow it.
+// footerFinder passes the rows of a table on, and marks a footer: the last rows, if they have only a name and numbers,
+// and lack a feature that all rows above them share. Such a row is held back, because it is a user if others follow.
 type footerFinder struct {
 	take     func(*item)
-	rows     int // ordinary ones, so far
-	lastLine int // of the last row
-	remarks  []*item
+	rows     int      // that were passed on
+	shared   rowShape // by these rows
+	lastLine int      // of the last row
+	held     []*item
+	shapes   []rowShape // of held
 }
 
 // add takes the next row, from which x was filled.
-func (f *footerFinder) add(x *item, row []string) {
-	x.isSummary = x.looksLikeSummary()
-	if f.isRemark(x, row) {
-		f.remarks = append(f.remarks, x)
-	} else {
-		for _, user := range f.remarks {
-			f.take(user)
-		}
-		f.rows += len(f.remarks) + 1
-		f.remarks = nil
-		f.take(x)
+func (f *footerFinder) add(x *item, columns []column, row []string) {
+	s := shapeOf(x.name, columns, row)
+	s.follows = f.rows == 0 || x.line == f.lastLine+1
+	f.lastLine = x.line + strings.Count(strings.Join(row, ""), "\n")
+	f.held = append(f.held, x)
+	f.shapes = append(f.shapes, s)
+	if f.isOdd(s) && len(f.held) <= maxFooter {
+		return
 	}
-	f.lastLine = x.line
-	for _, cell := range row {
-		f.lastLine += strings.Count(cell, "\n")
+	for i, user := range f.held {
+		f.share(f.shapes[i])
+		f.take(user)
 	}
+	f.held = nil
+	f.shapes = nil
 }
 
-// isRemark reports whether a row below the first has nothing but a text that does not look like a name. Below an empty
-// row, that is any text with a space.
-func (f *footerFinder) isRemark(x *item, row []string) bool {
-	if f.rows == 0 || len(filledCells(row)) > 1 {
+// isOdd reports whether a row may belong to a footer. A single word in lower case is a name, whatever surrounds it.
+func (f *footerFinder) isOdd(s rowShape) bool {
+	if f.rows == 0 || s.hasTextBesides || (s.startsInLower && s.words == 1) {
 		return false
 	}
-	firstWord, _, hasSpace := strings.Cut(x.name, " ")
-	countsRows := f.rows > 1 && firstWord == strconv.Itoa(f.rows)
-	standsApart := x.line > f.lastLine+1
-	return (hasSpace && (countsRows || standsApart)) || footerText.MatchString(x.name)
+	all := f.shared
+	for i := range s.filled {
+		if all.filled[i] && !s.filled[i] {
+			return true
+		}
+	}
+	startsOddly := (all.startsInLower && !s.startsInLower) || (all.startsWithLetter && !s.startsWithLetter)
+	return startsOddly || s.words > all.words+1 || (all.hasDigit && !s.hasDigit) || (all.follows && !s.follows)
 }
 
-// finish passes on the remarks that end the table.
+// share keeps the features that s has in common with the earlier rows.
+func (f *footerFinder) share(s rowShape) {
+	f.rows++
+	if f.rows == 1 {
+		f.shared = s
+		return
+	}
+	all := &f.shared
+	for i := range s.filled {
+		all.filled[i] = all.filled[i] && s.filled[i]
+	}
+	all.follows = all.follows && s.follows
+	all.startsInLower = all.startsInLower && s.startsInLower
+	all.startsWithLetter = all.startsWithLetter && s.startsWithLetter
+	all.words = max(all.words, s.words)
+	all.hasDigit = all.hasDigit && s.hasDigit
+}
+
+// finish passes on the rows that end the table.
 func (f *footerFinder) finish() {
-	for _, x := range f.remarks {
+	for _, x := range f.held {
 		x.isSummary = true
 		f.take(x)
 	}

@@ -2,7 +2,6 @@ package config
 
 import (
 	"net"
-	"net/netip"
 	"net/url"
 	"slices"
 	"strconv"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/access/certs"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/base/resolve"
 )
 
 // checks returns the validation functions that a field can select with its `check` tag, by name. Each function returns
@@ -46,16 +46,10 @@ func checkPprof(v string) (what, hint string) {
 	if err != nil {
 		return "expected host:port, got " + fault.Quote(v), try
 	}
-	if !IsLoopback(host) {
+	if !resolve.IsLoopback(host) {
 		return fault.Quote(v) + " is not a loopback address", try
 	}
 	return "", ""
-}
-
-// IsLoopback reports whether only this machine can reach a host.
-func IsLoopback(host string) bool {
-	a, err := netip.ParseAddr(host)
-	return host == "localhost" || (err == nil && a.IsLoopback())
 }
 
 // checkHTTP accepts a listen address, or the keyword "auto" or "off".

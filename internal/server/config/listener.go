@@ -11,6 +11,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/access/auth"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/base/resolve"
 	"github.com/myelin-mqtt/myelin/internal/base/setting"
 	"github.com/myelin-mqtt/myelin/internal/base/yamlfile"
 )
@@ -128,7 +129,7 @@ func (n Listener) String() string { return n.URL }
 // Local reports whether only this machine can reach the listener.
 func (n Listener) Local() bool {
 	u, err := url.Parse(n.URL)
-	return err == nil && (u.Scheme == "unix" || IsLoopback(u.Hostname()))
+	return err == nil && (u.Scheme == "unix" || resolve.IsLoopback(u.Hostname()))
 }
 
 // NamesUsers reports whether the listener takes user names from certificates.

@@ -17,6 +17,7 @@ func options(c config.Config) broker.Options {
 	o.Durability = c.Durability
 	o.RefuseEmptyClientID = !c.AllowEmptyClientID
 	o.Retain.Disabled = !c.Retain.Enabled
+	o.AllowUnauthenticated = true // checkPublicListeners decides
 	if !c.Source.QueueLimitsSet.Messages {
 		o.Queue.MaxMessages = 0 // the broker has to know that the limit is its default
 	}

@@ -99,7 +99,7 @@ func TestDefaultsMatchTheBroker(t *testing.T) {
 	c.Data = ""
 	c.Durability = "memory"
 	b := newBroker(t, c)
-	o := broker.Options{NoListeners: true, IO: "auto", Logger: slog.New(slog.DiscardHandler)}
+	o := broker.Options{NoListeners: true, AllowUnauthenticated: true, IO: "auto", Logger: slog.New(slog.DiscardHandler)}
 	applied, fixed, err := b.Reload(o)
 	if err != nil {
 		t.Fatal(err)

@@ -56,7 +56,7 @@ func (d *daemon) newBroker(ctx context.Context, o broker.Options) (closed func()
 // useCatalog is called when the store is open, before the broker asks about any user.
 func (d *daemon) useCatalog(catalog store.Catalog) error {
 	d.Catalog = catalog
-	if err := d.checkStoredUsers(d.Started); err != nil {
+	if err := checkStoredUsers(d.Started, catalog); err != nil {
 		return err
 	}
 	for _, s := range d.Services {

@@ -11,6 +11,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/access/identity"
 	"github.com/myelin-mqtt/myelin/internal/base/atomicfile"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/core/store/catalogdb"
+	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 )
 
@@ -128,13 +130,22 @@ func (d *daemon) recordSafeguards(c config.Config) {
 
 // checkStoredUsers returns an error if the broker would serve a store with users to every client. It covers the stores
 // whose directory has no record: those from a dump, from a cluster and from an earlier release.
-func (d *daemon) checkStoredUsers(c config.Config) error {
-	if d.Catalog == nil || !OpenByDefault(c) {
+func checkStoredUsers(c config.Config, catalog identity.Follower) error {
+	if catalog == nil || !OpenByDefault(c) {
 		return nil
 	}
-	hasUsers, err := identity.HasUsers(d.Catalog)
+	hasUsers, err := identity.HasUsers(catalog)
 	if err != nil {
 		return fmt.Errorf("look for stored users: %w", err)
 	}
-	return checkKept(safeguards{authentication: hasUsers}, c, "the data directory "+d.Started.Data)
+	return checkKept(safeguards{authentication: hasUsers}, c, "the data directory "+c.Data)
+}
+
+// checkData returns the error with which a start would refuse the data directory, even while another broker uses it.
+func checkData(c config.Config) error {
+	err := checkRecord(c)
+	if err == nil && OpenByDefault(c) && c.Durability != "memory" {
+		disk.PeekCatalog(c.Data, func(catalog *catalogdb.Table) { err = checkStoredUsers(c, catalog) })
+	}
+	return err
 }

@@ -21,7 +21,7 @@ func Warnings(c config.Config, parts []part.Part) fault.Faults {
 	rules, _ := loadRules(c) // Check has reported the errors
 	all := slices.Concat(emptyFile(c), openListeners(c), needlessPermission(c), doubtfulRules(c, rules), serviceWithoutTopics(c))
 	if c.Source.File != "" {
-		all = append(all, fault.Of(checkRecord(c))...)
+		all = append(all, fault.Of(checkData(c))...)
 	}
 	for _, p := range parts {
 		if p.Warnings != nil {
