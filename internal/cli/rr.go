@@ -193,7 +193,8 @@ func (x *rr) ask(
 	if err := a.prepare(ctx, m); err != nil {
 		return err
 	}
-	if a.in != nil && x.persistent {
+	// A resumed session may have had a subscription to a topic that is not generated, and a server does not tell.
+	if s, _ := c.Session(); a.in != nil && x.persistent && (!s.Connack.SessionPresent || (x.response == "" && a.v5)) {
 		defer a.unsubscribe()
 	}
 	if x.latency {

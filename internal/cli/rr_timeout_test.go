@@ -5,7 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/inprocess"
 	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
@@ -49,5 +51,18 @@ func TestRequestExpiresAndUnsubscribes(t *testing.T) {
 			t.Errorf("%q: got the expiry interval %d, want what is left of 600", more, got)
 		}
 		wait.Receive(t, "an UNSUBSCRIBE", unsubscribed)
+	}
+}
+
+func TestRequestKeepsTheSubscriptionOfAResumedSession(t *testing.T) {
+	t.Parallel()
+	_, address := inprocess.Start(t, broker.Options{}, broker.Listener{URL: "tcp://127.0.0.1:0"})
+	server := []string{"-L", address, "-q", "1"}
+	session := append([]string{"-c", "-i", "recorder", "-x", "60", "-W", "1"}, server...)
+	ran(t.Context(), nil, append([]string{"sub", "-t", "meter/state", "-E"}, session...)...)
+	ran(t.Context(), nil, append([]string{"rr", "-t", "meter/get", "-e", "meter/state", "-m", "?"}, session...)...)
+	ran(t.Context(), nil, append([]string{"pub", "-t", "meter/state", "-m", "reading"}, server...)...)
+	if _, got, stderr := ran(t.Context(), nil, append([]string{"sub", "-t", "other", "-C", "1"}, session...)...); got != "reading\n" {
+		t.Errorf("the session has %q, want the reading: %s", got, stderr)
 	}
 }
