@@ -15,6 +15,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/internal/payload/reading"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -145,7 +146,7 @@ func (m *Message) view(p *packet.Publish, s store.Stamp, now time.Time) {
 }
 
 // TimeProperty is the user property with which a bridge passes on the Time of a message, in Unix milliseconds.
-const TimeProperty = "myelin-time"
+const TimeProperty = reading.TimeProperty
 
 // Mark is a place in a queue. A destination that stores its mark together with the messages can skip duplicates.
 type Mark struct {

@@ -59,6 +59,7 @@ type Config struct {
 	plan         alert.Plan
 	grouping     alert.Grouping  // default for receivers without their own grouping
 	toAll        map[string]bool // names of the rules that list no receivers, and so notify every receiver
+	defaultRule  *alert.Rule     // see addDefaultRule
 	store        Store           // may be nil
 
 	together bool // each OwnProbe runs together with the probes of the listeners
@@ -135,6 +136,7 @@ type entry struct {
 	// together makes the probe first run one second after the monitor starts. Such probes run at the same moment, so
 	// their results share one disk write per interval.
 	together   bool
+	isStored   bool
 	ofListener bool // it tests a listener of the Host, and is not written in the file
 
 	deviceID string // of the device that a watch or a rule is about, or ""

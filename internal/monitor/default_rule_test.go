@@ -12,14 +12,15 @@ func TestDefaultRule(t *testing.T) {
 		objective = "objectives: [{name: slo, probes: [b], goal: 99}]\n"
 	)
 	for _, x := range []struct {
-		text             string
-		rules, unwatched []string
+		text           string
+		rules, covered []string // the probes of the default rule; nil means all
 	}{
 		{notify + objective, []string{"slo", "down"}, nil},
 		{objective, []string{"slo", "down"}, nil}, // it has the stored receiver
 		{notify + "objectives: [{name: down, probes: [b], goal: 99}]", []string{"down", "stored down"}, nil},
-		{notify + objective + "alerts: [{name: slow, when: 'last(\"connect\") > 1s'}]", []string{"slow", "slo"}, []string{"a"}},
-		{notify + "alerts: [{name: bad, labels: {site: x}, when: '!ok'}]", []string{"bad"}, []string{"a"}},
+		{notify + objective + "alerts: [{name: slow, when: 'last(\"connect\") > 1s'}]", []string{"slow", "slo", "down"}, nil},
+		{notify + "alerts: [{name: down, when: 'false'}]", []string{"down"}, nil},
+		{notify + "alerts: [{name: bad, labels: {site: x}, when: '!ok'}]", []string{"bad", "down"}, []string{"a"}},
 		{notify + "alerts: [{name: bad, when: 'availability(1h) < 99'}]", []string{"bad"}, nil},
 	} {
 		c, err := Read("m.yaml", []byte(probes+x.text), Options{})
@@ -33,8 +34,8 @@ func TestDefaultRule(t *testing.T) {
 		if got := c.plan.RuleNames(); len(c.plan.Notifiers) > 0 && !slices.Equal(got, x.rules) {
 			t.Errorf("%s\nhas the rules %q, want %q", x.text, got, x.rules)
 		}
-		if got := c.UnwatchedProbes(); !slices.Equal(got, x.unwatched) {
-			t.Errorf("%s\nleaves %q unwatched, want %q", x.text, got, x.unwatched)
+		if got := all.defaultRule.Probes; !slices.Equal(got, x.covered) {
+			t.Errorf("%s\nhas a default rule for %q, want %q", x.text, got, x.covered)
 		}
 	}
 }

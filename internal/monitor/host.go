@@ -83,9 +83,11 @@ func (r *reader) compileForHost(n *yaml.Node, e *entry, target, source string) *
 	login := r.c.host.Broker
 	o.rule.Identify = login.DeviceAt
 	o.rule.Users = login.Users
+	o.watch.OldWills = login.OldWills
 	hasLogin := cmp.Or(e.Username, e.UsernameFile, e.UsernameEnv, e.PasswordFile, e.PasswordEnv) != ""
 	if !hasLogin { // another user may have fewer rights
 		o.rule.Values = login.Values
+		o.rule.Early = login.Early
 		o.rule.Declarations = login.Declarations
 	}
 	if login.Username != "" && !hasLogin {

@@ -48,7 +48,8 @@ type job struct {
 	due  time.Time // next run, zero if there is none
 	runs uint64
 	busy bool // a run is in progress
-	// early is set until the first run of a rule, which does not wait for the schedule, because only a run connects.
+	// early is set until a first run that does not wait for the schedule. A rule has one, because only a run connects.
+	// So has a rare probe that has just been stored.
 	early bool
 	// overdue contains the scheduled times that passed during the current run.
 	overdue []time.Time
@@ -97,6 +98,7 @@ func (m *Monitor) SetConfig(c *Config) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	old := m.jobs
+	isRunning := m.c != nil
 	m.c = c
 	m.jobs = map[string]*job{}
 	for _, e := range c.probes {
@@ -116,7 +118,7 @@ func (m *Monitor) SetConfig(c *Config) {
 		if e.runsAt(c.Location) {
 			j.due = e.schedule.next(now)
 		}
-		if e.runsAt(c.Location) && e.IsRule() {
+		if e.runsAt(c.Location) && (e.IsRule() || (isRunning && e.isStored && e.Interval > time.Minute)) {
 			j.early = true
 			j.due = now.UTC().Round(0)
 		}

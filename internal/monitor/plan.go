@@ -103,31 +103,36 @@ func (c *Config) planOfProbes() alert.Plan {
 	return p
 }
 
-// defaultRule returns the alert rule that applies when no rule is configured for a probe.
-func defaultRule(p *alert.Plan) *alert.Rule {
-	return &alert.Rule{Name: freeRuleName(p, "down"), When: "failed(3) >= 2", KeepFiringFor: time.Minute}
-}
-
-// isExplicit reports whether a rule is from the list that replaces the default rule.
-func isExplicit(r *alert.Rule) bool { return !r.IsObjective() && !r.OnValues() }
-
-// UnwatchedProbes returns the names of the file's probes whose failure raises no alert, because the file replaces the
-// default rule.
-func (c *Config) UnwatchedProbes() (names []string) {
-	if !slices.ContainsFunc(c.plan.Rules, isExplicit) {
-		return nil
-	}
-	for _, e := range c.probes {
-		notices := func(r *alert.Rule) bool { return r.NoticesFailure() && r.Matches(e.Name, e.Labels) }
-		if !e.ofListener && !slices.ContainsFunc(c.plan.Rules, notices) {
-			names = append(names, e.Name)
+// addDefaultRule adds a rule that fires when two of three runs fail, for the probes whose failure no other rule would
+// report. An alert named down replaces it for the probes of the file, of which c has the first inFile.
+func (c *Config) addDefaultRule(p *alert.Plan, inFile int) {
+	c.defaultRule = &alert.Rule{Name: freeRuleName(p, "down"), When: "failed(3) >= 2", KeepFiringFor: time.Minute}
+	r := c.defaultRule
+	r.To = slices.Sorted(maps.Keys(p.Notifiers))
+	isReplaced := slices.ContainsFunc(p.Rules, func(x *alert.Rule) bool { return x.Name == "down" && !x.IsObjective() })
+	for i, e := range c.probes {
+		isWritten := i < inFile && !e.ofListener
+		reports := func(x *alert.Rule) bool {
+			return (x.CountsFailures() || (isWritten && x.NoticesFailure())) && x.Matches(e.Name, e.Labels)
+		}
+		if (len(r.To) > 0 || i >= inFile) && !(isWritten && isReplaced) && !slices.ContainsFunc(p.Rules, reports) {
+			r.Probes = append(r.Probes, e.Name)
 		}
 	}
-	return names
+	if len(r.Probes) == 0 && (len(r.To) == 0 || slices.ContainsFunc(p.Rules, isExplicit)) {
+		return
+	}
+	if len(r.Probes) == len(c.probes) {
+		r.Probes = nil
+	}
+	_ = r.Compile() // its condition is constant
+	p.Rules = append(p.Rules, r)
 }
 
-// alerts parses the alert rules, objectives and silences. If the file has receivers but no rules, alerts adds a default
-// rule that fires when two of three runs fail.
+// isExplicit reports whether a rule is from the section alerts.
+func isExplicit(r *alert.Rule) bool { return !r.IsObjective() && !r.OnValues() }
+
+// alerts parses the alert rules, objectives and silences.
 func (r *reader) alerts(s *sections) {
 	p := r.c.planOfProbes()
 	for i := 0; i < len(s.Notify) && !r.faults.Enough(); i++ {
@@ -165,9 +170,7 @@ func (r *reader) alerts(s *sections) {
 	if r.faults.Enough() {
 		return // the rules are incomplete
 	}
-	if len(p.Notifiers) > 0 && len(s.Alerts) == 0 {
-		r.rule(&yaml.Node{}, defaultRule(&p), &p)
-	}
+	r.c.addDefaultRule(&p, len(r.c.probes))
 	r.c.addValueRule(&p)
 	r.checkUnless(s.Alerts, &p)
 	for i := 0; i < len(s.Silences) && !r.faults.Enough(); i++ {

@@ -113,7 +113,7 @@ func (c *Config) withStored(s Stored, own Broker, compiled compiledProbes) (*Con
 	}
 	everyone := slices.Sorted(maps.Keys(p.Notifiers))
 	for _, r := range c.plan.Rules {
-		if r.OnValues() { // it is made anew, for the stored probes too
+		if r.OnValues() || r == c.defaultRule { // these are made anew, for the stored probes too
 			continue
 		}
 		if c.toAll[r.Name] {
@@ -122,23 +122,7 @@ func (c *Config) withStored(s Stored, own Broker, compiled compiledProbes) (*Con
 		}
 		p.Rules = append(p.Rules, r)
 	}
-	// Find the probes from outside the file whose failures no rule in the file would report.
-	var unruled []string
-	for i, e := range all.probes {
-		added := i >= len(c.probes) || (e.ofListener && len(everyone) > 0)
-		if added && !slices.ContainsFunc(c.plan.Rules, func(r *alert.Rule) bool { return r.CountsFailures() && r.Matches(e.Name, nil) }) {
-			unruled = append(unruled, e.Name)
-		}
-	}
-	if forAll := !slices.ContainsFunc(p.Rules, isExplicit) && len(everyone) > 0; forAll || len(unruled) > 0 {
-		r := defaultRule(p)
-		r.To = everyone
-		if !forAll {
-			r.Probes = unruled
-		}
-		_ = r.Compile() // its condition is constant
-		p.Rules = append(p.Rules, r)
-	}
+	all.addDefaultRule(p, len(c.probes))
 	all.addValueRule(p)
 	return &all, unused
 }

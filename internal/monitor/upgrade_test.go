@@ -62,7 +62,9 @@ func TestUpgrade(t *testing.T) {
 			got = append(got, e.State+" "+what+" "+e.Probe)
 		}
 		slices.Sort(got)
-		if want := []string{"delivered firing lamp", "delivered resolved heater", "delivered resolved lamp"}; !slices.Equal(got, want) {
+		// That release has no receipts, so the alert about heater is sent once more.
+		want := []string{"delivered firing heater", "delivered firing lamp", "delivered resolved heater", "delivered resolved lamp"}
+		if !slices.Equal(got, want) {
 			t.Errorf("messages are %q, want %q", got, want)
 		}
 	})

@@ -32,6 +32,7 @@ type RuleState struct {
 	DeviceID                 string // empty unless the rule is for one device
 	Severity                 string
 	Condition                string // such as "Temperature is above -15 for 10 min"
+	Health                   Health // regardless of the age of the last run
 	Status                   string // one of the constants above
 	Problem                  string // why the last run failed
 	Checked                  int    // see rule.Rule.Checked
@@ -73,18 +74,12 @@ func (m *Monitor) ruleState(j *job, matches int) RuleState {
 	}
 	s := RuleState{
 		Probe: j.Name, Target: j.ready.Shown(), Subscribe: j.Subscribe, DeviceID: j.deviceID, Severity: j.ready.Severity,
-		Condition: rule.Condition(j.Check), Status: RuleOK, Devices: f.Devices, Matches: f.Matches, Checked: r.Checked(),
+		Condition: rule.Condition(j.Check), Devices: f.Devices, Matches: f.Matches, Checked: r.Checked(),
 	}
+	s.Health = HealthOf(last, f, "")
+	s.Status = s.Health.ruleStatus()
 	if last != nil && last.Class != probe.OK {
 		s.Problem = last.Message
-	}
-	switch {
-	case f.Devices > 0:
-		s.Status = RuleMatches
-	case s.Problem != "":
-		s.Status = RuleFailing
-	case !f.Seen:
-		s.Status = RuleUnseen
 	}
 	return s
 }

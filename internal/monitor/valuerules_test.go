@@ -199,7 +199,7 @@ func TestFlappingValueRaisesOneAlert(t *testing.T) {
 }
 
 func TestRestartNeitherResolvesNorRepeats(t *testing.T) {
-	inHome(t, detectors+"alerts: [{name: certificate, when: certificate_days < 9}]", func(h *home) {
+	inHome(t, detectors+"alerts: [{name: down, when: 'false'}]", func(h *home) {
 		h.publish("z/cellar", `{"water_leak":true}`)
 		h.expect(30*time.Second, "CRITICAL: cellar")
 		h.stop()

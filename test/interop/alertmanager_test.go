@@ -13,7 +13,7 @@ import (
 
 // startAlertmanager starts an Alertmanager with the grouping and the inhibit rule of Debian's configuration. It returns
 // its address, and a line for each notification that people get.
-func startAlertmanager(t *testing.T) (address string, notified *logBuffer) {
+func startAlertmanager(t *testing.T, groupInterval string) (address string, notified *logBuffer) {
 	notified = new(logBuffer)
 	people := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		var notification struct {
@@ -36,42 +36,46 @@ func startAlertmanager(t *testing.T) (address string, notified *logBuffer) {
 	manager := newService(t)
 	manager.command = []string{"prometheus-alertmanager", "--web.listen-address", manager.tcp, "--cluster.listen-address=",
 		"--storage.path", filepath.Join(manager.data, "storage"), "--config.file", manager.file("alertmanager.yml", fmt.Sprintf(`
-route: {receiver: people, group_by: [alertname, cluster, service], group_wait: 0s, group_interval: 1s}
+route: {receiver: people, group_by: [alertname], group_wait: 0s, group_interval: %s}
 inhibit_rules:
-  - {source_match: {severity: critical}, target_match: {severity: warning}, equal: [alertname, cluster, service]}
+  - {source_match: {severity: critical}, target_match: {severity: warning}, equal: [alertname]}
 receivers: [{name: people, webhook_configs: [{url: %q}]}]
-`, people.URL))}
+`, groupInterval, people.URL))}
 	manager.start()
 	return manager.tcp, notified
 }
 
-// TestAlertmanagerNotifiesOfEachHazard checks that a second hazard reaches people while the first lasts, and that each
-// is resolved on its own.
-func TestAlertmanagerNotifiesOfEachHazard(t *testing.T) {
+// TestAlertmanagerNotifiesOfEachRule checks that no rule or kind of hazard delays or mutes another, although
+// Alertmanager groups and inhibits by alertname, and notifies of a group only every five minutes.
+func TestAlertmanagerNotifiesOfEachRule(t *testing.T) {
 	t.Parallel()
-	manager, notified := startAlertmanager(t)
+	manager, notified := startAlertmanager(t, "5m")
 	b := newSinkBroker(t, noWeb+"monitor: {config: monitor.yaml}\n")
 	b.file("monitor.yaml", fmt.Sprintf(`
 group_wait: 100ms
 notify: [{name: ops, alertmanager: {url: "http://%s"}}]
 probes:
   - {name: detectors, kind: value, target: "mqtt://%s", subscribe: home/+, field: [water_leak, smoke], is: "true", interval: 1s}
+  - {name: pumps, kind: value, target: "mqtt://%[2]s", subscribe: pumps/+, above: 90, interval: 1s}
+  - {name: tanks, kind: value, target: "mqtt://%[2]s", subscribe: tanks/+, below: 10, interval: 1s, severity: warning}
 `, manager, b.tcp))
 	b.start()
 
 	b.ctl("message", "publish", "--retain", "home/cellar", `{"water_leak": true}`)
 	awaitText(t, "[cellar firing]", notified.String)
 	b.ctl("message", "publish", "--retain", "home/hall", `{"smoke": true}`)
-	awaitText(t, "[cellar firing, hall firing]", notified.String)
-	b.ctl("message", "publish", "--retain", "home/cellar", "") // unlike a good value, this ends the match at once
-	awaitText(t, "[cellar resolved, hall firing]", notified.String)
+	awaitText(t, "[hall firing]", notified.String)
+	b.ctl("message", "publish", "--retain", "pumps/well", "120")
+	awaitText(t, "[well firing]", notified.String)
+	b.ctl("message", "publish", "--retain", "tanks/roof", "5")
+	awaitText(t, "[roof firing]", notified.String)
 }
 
 // TestAlertmanagerNotifiesOfOneRecovery checks that one freezer recovers while another stays warm, and that the critical
 // alert of another rule hides neither.
 func TestAlertmanagerNotifiesOfOneRecovery(t *testing.T) {
 	t.Parallel()
-	manager, notified := startAlertmanager(t)
+	manager, notified := startAlertmanager(t, "1s")
 	b := newSinkBroker(t, noWeb+"monitor: {config: monitor.yaml}\n")
 	b.file("monitor.yaml", fmt.Sprintf(`
 group_wait: 100ms

@@ -67,7 +67,7 @@ export function concerns(answers, now) {
     if (cause.hazard)
       return ofHazard(
         cause,
-        explain((it) => isAboutProblem(it.probe, cause.first) && missesDevices(it)),
+        explain((it) => it.probe === cause.first.problem?.probe && missesDevices(it)),
       )
     if (!hasAlert(cause)) return refusals.find((it) => it.cause === cause) ?? ofTrouble(cause)
     const rule = ruleOf(cause)
@@ -165,18 +165,9 @@ const ofFault = (fault, problems) => ({
   fault,
 })
 
-/**
- * Whether a rule matches the value of a device's problem. A detector may also match other rules, as for its battery.
- *
- * @param {string} rule
- * @param {Cause['first']} device
- */
-const isAboutProblem = (rule, { matches, problem }) =>
-  matches?.some((it) => it.probe === rule && problem?.text.includes(it.text))
-
 /** The rule for which the devices of a cause are grouped, if any. @param {Cause} cause */
 const ruleOf = ({ attention, probes = [], first }) =>
-  attention === 'value' ? (probes.find((it) => isAboutProblem(it, first)) ?? probes[0]) : undefined
+  attention === 'value' ? (probes.find((it) => it === first.problem?.probe) ?? probes[0]) : undefined
 
 /**
  * A hazard stays red while its alert is silenced. Without a rule, it can be dismissed until the next alarm.

@@ -36,3 +36,8 @@ func OfPresence(reason string) Cause {
 	}
 	return c
 }
+
+// IsByOperator reports whether an administrator has ended the connection, which is no fault of the client.
+func (c Cause) IsByOperator() bool {
+	return c.Kind == ThrownOut && (c.Code == packet.AdministrativeAction || c.Text == Revoked)
+}

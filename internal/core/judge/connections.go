@@ -54,6 +54,9 @@ func Connections(endings recent.Endings, from time.Time, holderOf func(clientID 
 		if x.At.Before(from) {
 			break
 		}
+		if x.Cause.IsByOperator() {
+			continue
+		}
 		key := findingKeyOf(&x)
 		if groups[key] == nil {
 			order = append(order, key)

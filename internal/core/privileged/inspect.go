@@ -43,6 +43,8 @@ type Inspector interface {
 	// broker.
 	IsOwnClient(clientID string) bool
 
+	// IsTracked reports whether the configuration tracks the messages of a topic.
+	IsTracked(topic string) bool
 	// NeverConnected reports whether an operator has created the session of a user, and no client has used it yet. It
 	// may read from the disk.
 	NeverConnected(clientID string) bool

@@ -32,6 +32,9 @@ const (
 	// alertLifetime is how long Alertmanager keeps an alert firing unless it is sent again. The limit makes the alert
 	// end if the monitor disappears.
 	alertLifetime = 5 * time.Minute
+	// hazardLifetime is the least time for which a hazard fires. By default, Alertmanager notifies of a group only every
+	// five minutes, and never tells of an alert that has begun and ended in between.
+	hazardLifetime = 6 * time.Minute
 	// repeatEnded is how long a resolved alert keeps being sent, in case the server was unavailable.
 	repeatEnded = 15 * time.Minute
 	// alertsPerRequest also limits how many resolved alerts are repeated.
@@ -52,18 +55,23 @@ func (a *Alertmanager) limits() trackerLimits {
 func (a *Alertmanager) Send(ctx context.Context, ms []Message) error {
 	now := time.Now()
 	all := map[string]postedAlert{} // the latest state of each
+	isOver := map[string]bool{}
 	put := func(m *Message, severity string, end time.Time) {
 		x := postedAlert{Labels: labelsOf(m, severity), StartsAt: m.Since.UTC(), EndsAt: end.UTC()}
 		if x.StartsAt.After(x.EndsAt) { // Alertmanager would refuse it
 			x.StartsAt = x.EndsAt
 		}
 		x.Annotations = map[string]string{"summary": m.Summary, "description": m.Text(), "runbook_url": m.Runbook}
-		all[fmt.Sprintf("%q", x.Labels)] = x
+		id := fmt.Sprintf("%q", x.Labels)
+		all[id] = x
+		isOver[id] = m.over() || severity != m.Severity
 	}
 	for i := range ms {
 		m := &ms[i]
 		before := cmp.Or(m.SeverityBefore, m.Severity)
-		switch {
+		switch held := cmp.Or(m.firstKnown, now).Add(hazardLifetime); {
+		case m.over() && m.incident.Hazard != "" && held.After(now):
+			put(m, before, held)
 		case m.over() && m.incident.Device != "" && m.until().Before(m.At):
 			put(m, before, m.until())
 		case m.over() || before != m.Severity: // Alertmanager treats another severity as another alert
@@ -81,7 +89,7 @@ func (a *Alertmanager) Send(ctx context.Context, ms []Message) error {
 	}
 	for id, x := range all {
 		delete(a.ended, id)
-		if !x.EndsAt.After(now) && len(a.ended) < alertsPerRequest {
+		if isOver[id] && len(a.ended) < alertsPerRequest {
 			a.ended[id] = x
 		}
 	}
@@ -113,13 +121,18 @@ func (a *Alertmanager) post(ctx context.Context, all map[string]postedAlert) err
 func labelsOf(m *Message, severity string) map[string]string {
 	labels := map[string]string{}
 	maps.Copy(labels, m.Labels)
-	labels[LabelAlert] = m.Rule
+	labels[LabelAlert] = cmp.Or(m.alertName, m.Rule)
 	labels[LabelProbe] = m.Probe
 	labels["severity"] = severity
 	if m.HasSeverities && severity == "warning" {
 		labels["service"] = cmp.Or(labels["service"], m.Probe)
 	}
-	for name, value := range m.incident.labels() {
+	own := m.incident.labels()
+	if field := m.incident.Hazard; field != "" && m.alertName != "" && field != m.alertName {
+		own["hazard"] = m.alertName
+		own["detector"] = field // a device may have several of one kind
+	}
+	for name, value := range own {
 		if m.Labels[name] != "" {
 			name = "myelin_" + name
 		}

@@ -166,3 +166,30 @@ func TestFiringAlertsAreRepeated(t *testing.T) {
 		}
 	})
 }
+
+func TestAnIncidentKeepsItsLabelsAndAHazardLasts(t *testing.T) {
+	m := aboutValues(Firing, alarm("cellar", "water_leak"))
+	m.PerDevice = true
+	m.At = time.Now()
+	s := step{report: reportsOf(&m)[0], of: &m}
+	for want, l := range map[string]ledger{"leak leak": {}, "value water_leak": {s.id: {Stamp: "of an earlier release"}}} {
+		l.record(s, "x")
+		sent := l.message(s)
+		if labels := labelsOf(&sent, "critical"); labels["alertname"]+" "+labels["hazard"] != want {
+			t.Errorf("got the labels %v, want the name and hazard %s", labels, want)
+		}
+	}
+
+	server := &alertmanagerServer{ends: map[string]time.Time{}}
+	web := httptest.NewServer(server)
+	defer web.Close()
+	end := step{report: report{id: s.id}, of: &m, resolves: true}
+	m.State = Resolved
+	manager := open(t, Alertmanager{URL: secret.Value{Text: web.URL}})
+	if err := manager.Send(t.Context(), []Message{ledger{}.message(end)}); err != nil {
+		t.Fatal(err)
+	}
+	if server.firing(5*time.Minute) == "" || server.firing(hazardLifetime) != "" {
+		t.Errorf("a short hazard ends at %v, want it to fire for %v", server.ends, hazardLifetime)
+	}
+}

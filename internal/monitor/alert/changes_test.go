@@ -19,7 +19,7 @@ func TestFingerprintFollowsTheReasonCode(t *testing.T) {
 func TestFurtherDeviceWithoutALimitIsAChange(t *testing.T) {
 	fingerprint := func(names string) string {
 		message := "the rule cannot check " + names + ": the attribute max is missing"
-		return failureFingerprint(&probe.Result{Kind: probe.KindValue, Class: probe.FailResponse, Message: message})
+		return failureFingerprint(&probe.Result{Kind: probe.KindValue, Class: probe.FailResponse, Message: message, NamesUnjudged: true})
 	}
 	if fingerprint("f1") == fingerprint("f1, f2") {
 		t.Error("got the same fingerprint for one device and for two")

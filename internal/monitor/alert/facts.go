@@ -49,6 +49,7 @@ type PastFigures func(probe string, from, to time.Time) (series.Figures, error)
 
 // subject holds the labels and recent results of one probe, on which rules are evaluated. Engine.mu guards it.
 type subject struct {
+	hasRun  bool // a result has come that is not from the history
 	name    string
 	labels  map[string]string
 	recent  map[string][]probe.Result // by location, newest last; from 1 to MaxRuns

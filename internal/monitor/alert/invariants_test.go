@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/series"
+	"github.com/myelin-mqtt/myelin/internal/monitor/spell"
 )
 
 var (
@@ -32,8 +34,14 @@ var (
 //  3. "Resolved" and "back to normal" require a good reason.
 //  4. Once deliveries settle, each believes in exactly the open spells.
 //  5. A receiver counts as notified of a device only if it has got the start.
-//  6. A restart or an upgrade with unchanged devices sends nothing new.
+//  6. A restart with unchanged devices sends nothing new.
 //  7. The phone gets at most one notification in each group_wait. Hazards lead, and are never dropped.
+//  8. A message and an event have the times of their spells.
+//  9. A receiver that joins learns of each open spell. One that is removed is told that, and of no false recovery.
+//  10. A receiver that is told of an alert's end has got the end of each spell whose start it knows.
+//  11. See TestHealthOfARule in package monitor.
+//  12. Nothing depends on sentences: the words of a match are random, and may name a hazard.
+//  13. A told spell whose value is good again makes no message urgent, and does not lead one.
 func TestInvariants(t *testing.T) {
 	const fewest = 9
 	began := time.Now()
@@ -69,7 +77,8 @@ type story struct {
 	random  *rand.Rand
 	devices int
 	pager   *pager
-	changes int // the fingerprint of the matches
+	guest   *guest // nil while the rule lacks this receiver
+	changes int    // the fingerprint of the matches
 
 	mu        sync.Mutex
 	troubles  []*trouble
@@ -92,7 +101,9 @@ func newStory(t *testing.T, dir string, seed uint64) *story {
 		Notifiers: map[string]Route{"program": {Way: program{s}}, "phone": {Way: handset{s}}, "pager": {Way: s.pager}},
 	})
 	s.plan.Rules = []*Rule{ValueRule("value", []string{"r"}, []string{"pager", "phone", "program"})}
-	s.e.SetPlan(s.plan)
+	s.stop()
+	s.o.Note = s.checkEvent
+	s.start()
 	return s
 }
 
@@ -107,9 +118,9 @@ func (s *story) play() {
 		{"confirmations get lost, or arrive again", func() { s.locked(func() { s.isFlaky = !s.isFlaky }) }},
 		{"a silence", s.mute},
 		{"a crash", s.crash},
-		{"a restart", func() { s.restartQuietly(false) }},
-		{"an upgrade", func() { s.restartQuietly(true) }},
+		{"a restart", s.restartQuietly},
 		{"the rule is removed", s.removeRule},
+		{"a receiver joins or leaves", s.toggleGuest},
 	}
 	for step := 0; step < 60 && !s.t.Failed(); step++ {
 		if n := s.random.IntN(4 * len(events)); n < len(events) {
@@ -156,6 +167,8 @@ func (s *story) change() {
 		switch {
 		case allRecover && x != nil:
 			s.finish(x, probe.Recovered)
+		case x != nil && s.random.IntN(3) == 0: // the value turns good, or bad again
+			x.Evidence.GoodAt = map[bool]time.Time{true: time.Now().UTC()}[x.Evidence.GoodAt.IsZero()]
 		case allRecover || s.random.IntN(s.devices) >= share:
 		case x != nil:
 			s.finish(x, reasons[s.random.IntN(len(reasons))])
@@ -163,7 +176,11 @@ func (s *story) change() {
 			x = &trouble{Match: probe.Match{Device: name, Topic: "z/" + name, Field: "t", Value: "-4", Words: "t is -4"}, isMuted: true}
 			if i%7 == 0 {
 				x.Match = alarm(name, "smoke")
+				x.Value = "" // as if the rule hid payloads
+				x.Evidence.Hazard = "smoke"
 			}
+			x.Evidence.Name = x.Field
+			x.Words = []string{"smoke is true", "t has been false", "no value seen yet", "it was forgotten"}[s.random.IntN(4)]
 			x.Since = time.Now().UTC()
 			s.open[name] = x
 			s.troubles = append(s.troubles, x)
@@ -275,6 +292,9 @@ func (s *story) settle() {
 		if isOpen {
 			incidents = append(incidents, x.Device)
 		}
+		if s.guest != nil && s.guest.open[x] != isOpen {
+			s.t.Errorf("the receiver that has joined does not know the truth about %+v", x)
+		}
 		switch isDue := isOpen || (!x.isMuted && !x.mayBeLost); {
 		case (isDue && !x.hasStart) || (x.hasStart && x.hasEnd == isOpen):
 			s.t.Errorf("the program does not know the truth about %+v", x)
@@ -293,20 +313,80 @@ func (s *story) settle() {
 	}
 }
 
-// restartQuietly lets the engine settle, and restarts it. An upgrade starts from a file without spells.
-func (s *story) restartQuietly(isUpgrade bool) {
+// restartQuietly lets the engine settle, and restarts it.
+func (s *story) restartQuietly() {
 	s.settle()
 	s.pager.after(0)
 	before := s.sent
 	s.stop()
-	if isUpgrade {
-		dropFromFile(s.t, s.o.File, "spells")
-	}
 	s.start()
 	s.wait(time.Minute)
 	s.run()
 	if events := s.pager.after(time.Minute); s.sent != before || len(events) > 0 {
-		s.t.Errorf("upgrade %v: a restart has sent %d notifications, and the events %q", isUpgrade, s.sent-before, events)
+		s.t.Errorf("a restart has sent %d notifications, and the events %q", s.sent-before, events)
+	}
+}
+
+// guest is a receiver that joins and leaves the rule. story.mu guards it.
+type guest struct {
+	s    *story
+	open map[*trouble]bool
+}
+
+func (s *story) toggleGuest() {
+	s.settle()
+	left := s.guest
+	to := []string{"pager", "phone", "program"}
+	s.plan.Notifiers = maps.Clone(s.plan.Notifiers)
+	s.guest = nil
+	if left == nil {
+		s.guest = &guest{s, map[*trouble]bool{}}
+		s.plan.Notifiers["guest"] = Route{Way: s.guest}
+		to = append(to, "guest")
+	}
+	s.plan.Rules = []*Rule{ValueRule("value", []string{"r"}, to)}
+	s.e.SetPlan(s.plan)
+	s.settle()
+	if left != nil && len(left.open) > 0 {
+		s.t.Errorf("a removed receiver still believes in %v", left.open)
+	}
+}
+
+func (g *guest) Send(_ context.Context, ms []Message) error {
+	s := g.s
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.isDown {
+		return errors.New("no connection")
+	}
+	for _, m := range ms {
+		for _, v := range m.ended {
+			x := s.find(*v.Start)
+			if x.end.Until.IsZero() && (v.End.Reason != probe.ReceiverRemoved || m.State != Removed) {
+				s.t.Errorf("%+v is open, and has ended as %s in a message that is %s", x, v.End.Reason, m.State)
+			}
+			delete(g.open, x)
+		}
+		for _, v := range m.open {
+			g.open[s.find(*v.Start)] = true
+		}
+		if m.over() && len(g.open) > 0 {
+			s.t.Errorf("the alert has ended without the ends of %v", g.open)
+		}
+	}
+	return nil
+}
+
+// checkEvent checks that the event of a device has the times of its trouble.
+func (s *story) checkEvent(e series.Event) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	isIt := func(x *trouble) bool {
+		isEnd := x.end.Until.Equal(e.Until) || e.State == string(probe.Unknown)
+		return strings.HasPrefix(e.Text, x.Device+": ") && x.Since.Equal(e.Since) && (e.State == series.DeviceBegan || isEnd)
+	}
+	if e.Kind == series.DeviceEvent && (!slices.ContainsFunc(s.troubles, isIt) || e.Severity != "critical") {
+		s.t.Errorf("no trouble has the event %+v", e)
 	}
 }
 
@@ -432,6 +512,10 @@ func (h handset) Send(_ context.Context, ms []Message) error {
 			recovered[x.Device] = recovered[x.Device] || (v.End != nil && x.end.Reason.IsGood())
 		}
 		s.checkCount(&m, text)
+		checkTimes(s.t, &m)
+		if m.isRecovering() && m.rank() == rankHazard {
+			s.t.Errorf("only a recovering hazard leads:\n%s", text)
+		}
 	}
 	for _, it := range n.items {
 		isAllClear := strings.HasSuffix(it.many, "back to normal") || strings.HasPrefix(it.many, " no longer report")
@@ -446,11 +530,11 @@ func (h handset) Send(_ context.Context, ms []Message) error {
 func (s *story) checkCount(m *Message, text string) {
 	warm := 0
 	for _, v := range m.open {
-		if !v.IsHazard() {
+		if !v.IsHazard() && !v.IsRecovering() {
 			warm++
 		}
 	}
-	if warm > 1 && !strings.Contains(text, fmt.Sprintf("(and %d more device", warm-1)) && !strings.Contains(text, " more devices have") {
+	if warm > 1 && !slices.ContainsFunc(m.open, spell.View.IsRecovering) && !strings.Contains(text, fmt.Sprintf("(and %d more device", warm-1)) && !strings.Contains(text, " more devices have") {
 		s.t.Errorf("%d devices are warm, and the phone reads:\n%s", warm, text)
 	}
 }

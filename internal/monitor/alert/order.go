@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/spell"
 )
 
 // rank orders the parts of a notification, so that a limit on its length removes the least important ones.
@@ -16,6 +17,7 @@ const (
 	rankCritical
 	rankWarning
 	rankEnded
+	rankRecovering // the receiver knows of it, and the value is good again
 )
 
 func (m *Message) rank() rank {
@@ -24,7 +26,7 @@ func (m *Message) rank() rank {
 		return rankHazard
 	case len(m.ended) > 0 && m.ended[0].IsMissedHazard(): // those come first
 		return rankMissedHazard
-	case m.over():
+	case m.over(), m.isRecovering():
 		return rankEnded
 	case m.Absence != nil && m.Absence.Behind > 0:
 		return rankGateway
@@ -34,12 +36,26 @@ func (m *Message) rank() rank {
 	return rankCritical
 }
 
-// hazards returns the matches that are alarms of detectors, newest first.
+// hazards returns the matches that are alarms of detectors, newest first. It omits those that are recovering.
 func (m *Message) hazards() []probe.Match {
 	if m.Finding == nil {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(m.Finding.Matches), func(x probe.Match) bool { return x.Hazard() == "" })
+	return slices.DeleteFunc(slices.Clone(m.Finding.Matches), func(x probe.Match) bool { return x.Hazard() == "" || m.recovers(x) })
+}
+
+// isRecovering reports whether all open spells of the message are recovering.
+func (m *Message) isRecovering() bool {
+	return len(m.open) > 0 && m.Unlisted == 0 && !slices.ContainsFunc(m.open, func(v spell.View) bool { return !v.IsRecovering() })
+}
+
+// recovers reports whether a match of the message belongs to a spell that is recovering.
+func (m *Message) recovers(x probe.Match) bool {
+	if x.Evidence.GoodAt.IsZero() {
+		return false
+	}
+	id := x.Identity()
+	return slices.ContainsFunc(m.open, func(v spell.View) bool { return v.ID() == id && v.IsRecovering() })
 }
 
 // ranked returns the last message for each key, the most important first.

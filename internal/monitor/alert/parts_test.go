@@ -31,9 +31,9 @@ func expectEveryMatch(t *testing.T, parts []Message, n int) {
 	t.Helper()
 	var got []probe.Match
 	for _, m := range parts {
-		if m.MatchOffset != len(got) || m.MatchCount != n || m.Older != nil {
-			t.Fatalf("a part begins at %d of %d with %d older matches, want %d of %d",
-				m.MatchOffset, m.MatchCount, len(m.Older), len(got), n)
+		if m.MatchOffset != len(got) || m.MatchCount != n {
+			t.Fatalf("a part begins at %d of %d, want %d of %d",
+				m.MatchOffset, m.MatchCount, len(got), n)
 		}
 		got = append(got, m.Finding.Matches...)
 	}

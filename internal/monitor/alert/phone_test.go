@@ -24,7 +24,9 @@ import (
 func morning(minute int) time.Time { return time.Date(2026, 12, 20, 6, minute, 0, 0, time.UTC) }
 
 func alarm(device, field string) probe.Match {
-	return probe.Match{Device: device, Topic: "z/" + device, Field: field, Value: "true", Words: field + " is true", Since: morning(49)}
+	m := probe.Match{Device: device, Topic: "z/" + device, Field: field, Value: "true", Words: field + " is true", Since: morning(49)}
+	m.Evidence = probe.Evidence{Name: field, State: "true", Hazard: m.Hazard()}
+	return m
 }
 
 // aboutValues returns a message about open matches.
@@ -36,11 +38,26 @@ func aboutValues(state string, matches ...probe.Match) Message {
 func aboutEnds(state string, matches, ends []probe.Match, isTold bool) Message {
 	f := &probe.Finding{Devices: len(matches), Matches: matches}
 	m := Message{State: state, Alert: Alert{Key: Key{"value", "detectors"}, Severity: "critical", Cause: f.Sentence(), Finding: f}}
-	open, ended := spell.Unmarked(matches, ends, isTold)
-	open = slices.DeleteFunc(open, func(v spell.View) bool {
-		return slices.ContainsFunc(ended, func(end spell.View) bool { return end.ID() == v.ID() })
-	})
-	m.tell(append(open, ended...))
+	var all spell.Views
+	for _, x := range slices.Concat(ends, matches) {
+		open := spell.Open{}
+		isEnd := !x.Until.IsZero()
+		start := x
+		if i := slices.IndexFunc(matches, func(y probe.Match) bool { return y.Identity() == x.Identity() }); i >= 0 {
+			start = matches[i]
+		}
+		open.Add(start, nil)
+		var marks spell.Marks
+		marks.Add(open, isTold || !isEnd)
+		v := marks.Views("", time.Time{})[0]
+		if isEnd {
+			v.End = &x
+		}
+		if isEnd || !slices.ContainsFunc(all, func(end spell.View) bool { return end.ID() == v.ID() }) {
+			all = append(all, v)
+		}
+	}
+	m.tell(all)
 	return m
 }
 

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"regexp"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -57,17 +55,11 @@ func TestMendedReceiverGetsTheAlert(t *testing.T) {
 		w.start()
 		w.fails("p")
 	}
-	upgrade := func(w *world) {
-		w.stop()
-		forgetReceipts(w)
-		w.start()
-		w.fails("p")
-	}
 	for name, x := range map[string]struct {
 		first string
 		apply func(*world)
 	}{
-		"reload": {"wrong", reload}, "restart": {"wrong", restart}, "upgrade": {"wrong", upgrade},
+		"reload": {"wrong", reload}, "restart": {"wrong", restart},
 		"the old address took it": {"another's", reload}, "it took it before a restart": {"another's", restart},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -93,35 +85,6 @@ func TestMendedReceiverGetsTheAlert(t *testing.T) {
 			})
 		})
 	}
-}
-
-// forgetReceipts makes the stored state that of a release without receipts.
-func forgetReceipts(w *world) {
-	b, err := os.ReadFile(w.o.File)
-	if err == nil {
-		err = os.WriteFile(w.o.File, regexp.MustCompile(`"(receipts|told_failures)"`).ReplaceAll(b, []byte(`"unknown"`)), 0o600)
-	}
-	if err != nil {
-		w.t.Fatal(err)
-	}
-}
-
-func TestUpgradeRepeatsNoAlert(t *testing.T) {
-	withPhone(t, "right", func(t *testing.T, w *world, line *phoneLine, _ func(string)) {
-		w.fails("p")
-		time.Sleep(time.Minute)
-		line.take()
-		w.stop()
-		forgetReceipts(w)
-		w.start()
-		w.fails("p")
-		time.Sleep(time.Minute)
-		w.works("p")
-		time.Sleep(time.Minute)
-		if got := line.take(); !strings.HasPrefix(got, "RESOLVED: p (down)") {
-			t.Errorf("after the upgrade it got %q", got)
-		}
-	})
 }
 
 func TestReceiverThatIsMendedAtItsServer(t *testing.T) {

@@ -120,9 +120,9 @@ func (r *Rule) checkCall(c expression.Call) error {
 // CountsFailures reports whether the condition of a compiled rule counts failed runs, whatever their class.
 func (r *Rule) CountsFailures() bool { return r.failures }
 
-// NoticesFailure reports whether a failing probe can make the rule fire.
+// NoticesFailure reports whether the condition looks at failed runs in any way.
 func (r *Rule) NoticesFailure() bool {
-	return r.objective != nil || namesFailure.MatchString(r.When) || namesAvailability.MatchString(r.When)
+	return namesFailure.MatchString(r.When) || namesAvailability.MatchString(r.When)
 }
 
 var namesAvailability = regexp.MustCompile(`\b(errors|availability)\(`)

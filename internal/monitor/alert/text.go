@@ -100,6 +100,8 @@ func (m *Message) word() string {
 		word = m.State
 	case m.State == Reminder, m.State == Standing:
 		word = "still " + word
+	case m.State == Changed && m.isRecovering():
+		word = "recovering"
 	case m.State == Changed:
 		word += ", changed"
 	}
@@ -217,7 +219,9 @@ func (m *Message) Text() string {
 	if len(m.Unmeasured) > 0 && m.Unmeasured[0] != "" {
 		say("no longer measured at: %s", strings.Join(m.Unmeasured, ", "))
 	}
-	if m.isRuleRemoved() {
+	if m.Released {
+		say(releasedText)
+	} else if m.isRuleRemoved() {
 		say("the alert, its probe or its location was changed or removed from the configuration, so you will not be " +
 			"notified when the problem ends")
 	} else if m.State == Unmeasured {

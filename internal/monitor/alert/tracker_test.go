@@ -133,6 +133,7 @@ func freezers(n int) (all []probe.Match) {
 	for i := range n {
 		name := fmt.Sprint("freezer-", i)
 		all = append(all, probe.Match{Device: name, Topic: "f/" + name, Field: "t", Value: "-4", Words: "t is -4", Since: morning(0)})
+		all[i].Evidence = probe.Evidence{Name: "t", State: "-4"}
 	}
 	return all
 }

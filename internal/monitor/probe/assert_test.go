@@ -126,3 +126,10 @@ func TestFieldOfPlainText(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestLargeIntegersAreExact(t *testing.T) {
+	got := DecodePayload(`{"serial": 9007199254740993}`).(map[string]any)["serial"]
+	if text := fmt.Sprint(got); text != "9007199254740993" {
+		t.Errorf("got %s, want 9007199254740993", text)
+	}
+}

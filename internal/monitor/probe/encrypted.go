@@ -77,7 +77,7 @@ func (r *Run) updateKeys(ctx context.Context, c *raw.Conn) error {
 		return err
 	}
 	if a.Codes[0].Failed() {
-		return &failure{FailRefused, "the server refuses the topic of the probe's keys", "allow the probe's user to subscribe to " + topic}
+		return Fail(FailRefused, "the server refuses the topic of the probe's keys", "allow the probe's user to subscribe to "+topic)
 	}
 	// A server sends retained messages before it answers the next request.
 	if _, err := c.Unsubscribe(ctx, topic); err != nil {
@@ -99,11 +99,11 @@ func (r *Run) encrypt(m *packet.Message, seal func(*encryption.Device, string, [
 	}
 	const hint = "`myelin key grant` gives the probe's device a key for this topic"
 	if !r.device.Encrypts(m.Topic) {
-		return nil, &failure{FailResponse, "the message was not sent, since the probe has no key for " + m.Topic, hint}
+		return nil, Fail(FailResponse, "the message was not sent, since the probe has no key for "+m.Topic, hint)
 	}
 	payload, err := seal(r.device, m.Topic, m.Payload)
 	if err != nil {
-		return nil, &failure{FailResponse, "encrypt the message: " + err.Error(), hint}
+		return nil, Fail(FailResponse, "encrypt the message: "+err.Error(), hint)
 	}
 	x := *m
 	x.Payload = payload

@@ -18,8 +18,9 @@ import (
 
 // failure is an error with its class.
 type failure struct {
-	class      Class
-	text, hint string
+	class         Class
+	text, hint    string
+	namesUnjudged bool
 }
 
 func (f *failure) Error() string { return f.text }
@@ -28,7 +29,12 @@ func (f *failure) Error() string { return f.text }
 func (f *failure) Hint() string { return f.hint }
 
 // Fail returns the error with which a kind ends a run. hint may be empty.
-func Fail(c Class, text, hint string) error { return &failure{c, text, hint} }
+func Fail(c Class, text, hint string) error { return &failure{class: c, text: text, hint: hint} }
+
+// Unjudged returns the failure of a rule that cannot judge the listed devices.
+func Unjudged(devices, hint string) error {
+	return &failure{class: FailResponse, text: cannotCheck + devices, hint: hint, namesUnjudged: true}
+}
 
 // fail returns a failure of the current phase.
 func (r *Run) fail(c Class, format string, args ...any) error {
@@ -53,6 +59,7 @@ func (r *Run) failed(err error, limited, ctx context.Context) {
 	switch {
 	case errors.As(err, &own):
 		s.Class = own.class
+		s.NamesUnjudged = own.namesUnjudged
 	case ctx.Err() != nil:
 		s.Class = FailLimit
 		s.Message = "the run was stopped"

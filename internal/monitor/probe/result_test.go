@@ -55,17 +55,3 @@ func TestEveryPhaseAndClassHasAName(t *testing.T) {
 		t.Error("a name that there is not was taken")
 	}
 }
-
-// The texts are written out, because agents of earlier releases send them.
-func TestStoredEndingsAreNoRecovery(t *testing.T) {
-	for _, words := range []string{
-		"the declaration of its device has changed",
-		"the rule has changed, and no longer matches",
-		"its topic was cleared, as after a rename",
-		"it was forgotten",
-	} {
-		if (Match{Words: words, Until: time.Now()}).EndReason().IsGood() {
-			t.Errorf("%q counts as a recovery", words)
-		}
-	}
-}

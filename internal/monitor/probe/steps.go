@@ -246,8 +246,12 @@ func (r *Run) noteBody(b []byte) {
 }
 
 // DecodePayload returns the value of a payload that is JSON, and otherwise its text.
-func DecodePayload(text string) (v any) {
-	if len(text) > MaxJSON || json.Unmarshal([]byte(text), &v) != nil {
+func DecodePayload(text string) any {
+	if len(text) > MaxJSON {
+		return text
+	}
+	v, err := reading.Decode([]byte(text))
+	if err != nil {
 		return text
 	}
 	return v
@@ -264,7 +268,11 @@ func (r *Run) values(path string, v any, depth int, states bool) {
 		}
 		return
 	}
-	_, isNumber := v.(float64)
+	isNumber := false
+	switch v.(type) {
+	case int, int64, float64, json.Number:
+		isNumber = true
+	}
 	x, skipped := reading.Number(v)
 	if skipped == "" && (isNumber || states) && len(r.Result.Values) < maxValues {
 		r.Result.Values[path] = x

@@ -36,13 +36,11 @@ func TestEndsReachTheHub(t *testing.T) {
 		many.Ended = append(many.Ended, x.Ending(probe.Recovered, "", many.Start))
 	}
 	many.Ended[0].Reason = probe.Forgotten
-	earlierRule := run(2)
-	earlierRule.Finding = &probe.Finding{Ended: []probe.Match{{Device: "d", Words: "it was forgotten", Until: many.Start}}}
-	earlierSilence := run(3)
-	earlierSilence.Returned = []probe.Return{{Device: "d", After: time.Minute}}
+	alike := many
+	alike.Ended = many.Ended[1:]
 	h := NewHub(client.Options{}, nil, nil, slog.New(slog.DiscardHandler))
 	for want, r := range map[string]probe.Result{
-		"1000 recovered, then forgotten": many, "1 forgotten, then ": earlierRule, "1 recovered, then ": earlierSilence,
+		"1000 recovered, then unknown": many, "1000 recovered, then recovered": alike,
 	} {
 		_, b, err := pack([]probe.Result{r})
 		if err != nil {
@@ -52,8 +50,17 @@ func TestEndsReachTheHub(t *testing.T) {
 		if err != nil || len(rs[0].Ended) == 0 {
 			t.Fatalf("got no ends and %v, want %s", err, want)
 		}
-		if got := fmt.Sprintf("%d %s, then %s", len(rs[0].Ended), rs[0].Ended[0].EndReason(), rs[0].FurtherEnds); got != want {
+		if got := fmt.Sprintf("%d %s, then %s", len(rs[0].Ended), rs[0].Ended[0].Reason, rs[0].FurtherEnds); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
+	}
+}
+
+func TestTheWordsOfAnEarlierAgentAreRead(t *testing.T) {
+	hidden := probe.Match{Topic: "z/hall", Field: "smoke", Words: "smoke is true"}
+	x := shippedResult{Result: &probe.Result{Message: probe.NoValueSeen, Finding: &probe.Finding{Matches: []probe.Match{hidden}}}}
+	x.unpack()
+	if got := x.Finding.Matches[0]; !x.Blind || got.Hazard() != "smoke" || got.Value != "" {
+		t.Errorf("got %+v and blind %v, want a blind run, and smoke without a value", got, x.Blind)
 	}
 }

@@ -216,7 +216,9 @@ func (r *messageReader) checkNames(all []valueSample) {
 func (r *messageReader) samplesOf(values []reading.Reading, item string) (all []valueSample) {
 	values = r.past.admit(values, r.m, r.at, func(v *reading.Reading) verdict { return r.judgeOwn(v, item) })
 	var taken int64
-	if len(values) > 0 && r.Time != "" {
+	if r.Time == "" {
+		taken = firstAccepted(r.m, r.at)
+	} else if len(values) > 0 {
 		var err error
 		if taken, err = r.readTime(); err != nil {
 			r.noteProblem("the time", err, "check the device's clock, time and time_zone; meanwhile the arrival time counts")

@@ -8,7 +8,8 @@ import (
 )
 
 // A rule with Time measures For between the times in the payloads. From the newest reading on, the listening clock
-// continues that measurement, so a clock that is merely off by a constant makes no difference.
+// continues that measurement, so a clock that is merely off by a constant makes no difference. Without Time, the
+// same goes for the times that a bridge passes on with a backlog.
 
 // maxEarlier limits the finished excursions that a match lists.
 const maxEarlier = 10
@@ -20,7 +21,7 @@ type period struct {
 	Bad  string `json:"bad,omitempty"` // the last bad value
 }
 
-// ownTimes is the part of an observation that only a rule with Time has. Its times are Unix ms by the device's clock.
+// ownTimes is the part of an observation that follows the readings' own times. These are Unix ms by the device's clock.
 type ownTimes struct {
 	Taken int64         `json:"taken,omitempty"` // of the newest reading
 	Lag   time.Duration `json:"lag,omitempty"`   // how much later that reading arrived

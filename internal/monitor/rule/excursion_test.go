@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/myelin-mqtt/myelin/internal/dial/raw"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/payload/reading"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -64,4 +65,31 @@ func TestRuleWithTimeStartsFromCurrentValues(t *testing.T) {
 			b.play(c, x.after)
 		})
 	}
+}
+
+func TestABacklogIsJudgedByItsOwnTimes(t *testing.T) {
+	c := timedRule()
+	c.Time = ""
+	for backlog, want := range map[string]string{
+		`60m c/f {"t":-4}` + "\n" + `45m c/f {"t":-19}`: "= f: t has been -4, above -15, from 2026-03-01 11:00 to 11:15 UTC",
+		`60m c/f {"t":-4}` + "\n" + `55m c/f {"t":-19}`: "=",
+	} {
+		b, _ := newFleetBench(t, c)
+		b.play(c, backlog+"\n5s\n"+want+"\n"+`c/f {"t":-19}`+"\n1h\n=")
+	}
+}
+
+func TestEarlyMessagesAreJudged(t *testing.T) {
+	c := probe.Check{Subscribe: "z/+", Field: []string{"smoke"}, Is: "true"}
+	b, _ := newFleetBench(t, c)
+	b.Early = func(string) []*packet.Message {
+		return []*packet.Message{
+			{Topic: "z/hall", Payload: []byte(`{"smoke":true}`), Retain: true},
+			{Topic: "z/hall", Payload: []byte(`{"smoke":false}`), Retain: true},
+			{Topic: "other/attic", Payload: []byte(`{"smoke":true}`)},
+		}
+	}
+	b.beginPast(&raw.Conn{Version: packet.V5})
+	(&run{Rule: b.Rule, subscribe: c.Subscribe}).hearEarly()
+	b.play(c, "= hall: smoke has been true")
 }

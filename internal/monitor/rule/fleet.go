@@ -252,5 +252,5 @@ func (r *Rule) unjudgedFailure() error {
 	if r.unjudged[unknownSender] != nil {
 		hint = "add the topic to history.topics, or put the user's name into the topic"
 	}
-	return probe.Fail(probe.FailResponse, probe.CannotCheck+strings.Join(parts, "; "), hint)
+	return probe.Unjudged(strings.Join(parts, "; "), hint)
 }

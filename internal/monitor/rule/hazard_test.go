@@ -48,7 +48,7 @@ func TestOnlyAGoodValueIsARecovery(t *testing.T) {
 			if err := r.checkValues(time.Now()); err != nil {
 				t.Fatal(err)
 			}
-			if ended := r.result.Finding.Ended; len(ended) != 1 || ended[0].EndReason().IsGood() != want {
+			if ended := r.result.Finding.Ended; len(ended) != 1 || ended[0].Reason.IsGood() != want {
 				t.Errorf("%s: got the ended matches %v, want one with a recovery: %v", message, ended, want)
 			}
 		})
@@ -102,9 +102,9 @@ func checkDetector(t *testing.T, q reading.Quantity, title, hazard string) {
 				if len(all) != 1 || (all[0].Value == "") != hidden {
 					t.Fatalf("%s: got the matches %+v, want one", name, all)
 				}
-				if m := all[0]; m.EndReason().IsGood() != recovered || (!recovered && m.Hazard() != c.want) {
+				if m := all[0]; m.Reason.IsGood() != recovered || (!recovered && m.Hazard() != c.want) {
 					t.Errorf("%s: %q has the hazard %q and a recovery %t, want %q and %t",
-						name, m.Words, m.Hazard(), m.EndReason().IsGood(), c.want, recovered)
+						name, m.Words, m.Hazard(), m.Reason.IsGood(), c.want, recovered)
 				}
 			}
 			run := &run{Rule: p}
@@ -122,7 +122,9 @@ func checkDetector(t *testing.T, q reading.Quantity, title, hazard string) {
 func TestAMoistureSensorIsWetAndNoLeak(t *testing.T) {
 	p := &Rule{settings: &settings{Field: []string{AnyField}, Is: IsAlarm}}
 	o := &entry{observation: observation{Device: "garden", Field: reading.DeclaredField("water_leak", "rain"), Title: "Rain", Bad: "on"}}
-	m := probe.Match{Device: o.Device, Key: o.Field, Value: o.Bad, Words: p.badWords(o), Class: "water_leak"}
+	m := p.matchOf(o)
+	m.Key = o.Field
+	m.Evidence.Class = "water_leak"
 	if got, want := m.Words+"; "+m.Readable(), "Rain is wet; Water detected (Rain)"; got != want || m.Hazard() != reading.Leak {
 		t.Errorf("got %q with the hazard %q, want %q with that of a leak", got, m.Hazard(), want)
 	}

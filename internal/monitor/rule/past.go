@@ -29,6 +29,10 @@ type Known struct {
 // Values returns the known values that a rule covers. ready is false while the broker is still reading them.
 type Values func(covers func(*reading.Reading) bool) (all []Known, ready bool)
 
+// Early returns the messages that a broker has accepted since its start, oldest first. It does so once for each probe,
+// and only shortly after the start.
+type Early func(probe string) []*packet.Message
+
 const (
 	// copiesWithin is how long after a subscription a retained message may be a copy.
 	copiesWithin = time.Minute
@@ -51,6 +55,8 @@ type past struct {
 	retained map[string]retainedValue
 	// stale has the hashes of retained messages that a later value has contradicted. Their copies are no news.
 	stale map[string]bool
+	// superseded has the topics whose last early message was not retained, so that a retained copy is older.
+	superseded map[string]bool
 }
 
 type retainedValue struct {
@@ -81,6 +87,43 @@ func (r *Rule) beginPast(c *raw.Conn) {
 		x.heard = map[string]bool{}
 	}
 	r.past = x
+}
+
+// hearEarly judges the messages that came before the first subscription. Some may come again, which does no harm.
+func (r *run) hearEarly() {
+	if r.Early == nil {
+		return
+	}
+	all := r.Early(r.Name)
+	filter := r.filter()
+	superseded := map[string]bool{}
+	r.Lock()
+	defer r.Unlock()
+	for _, m := range all {
+		if !track.IsDevice(filter, m.Topic) {
+			continue
+		}
+		superseded[m.Topic] = !m.Retain
+		live := *m
+		live.Retain = false // it is no copy
+		p, err := packet.NewPublish(&live, 0)
+		if err == nil {
+			p, err = r.probe.Decrypt(p)
+		}
+		if err == nil {
+			r.hearValues("", time.Now(), p)
+		}
+	}
+	r.past.superseded = superseded
+}
+
+// isOutdatedCopy reports whether m is the copy of a retained message that is older than an early one.
+func (x *past) isOutdatedCopy(m *packet.Publish, at time.Time) bool {
+	if !x.superseded[string(m.Topic())] {
+		return false
+	}
+	delete(x.superseded, string(m.Topic()))
+	return m.Retain() && at.Sub(x.began) < track.RetainedQuiet
 }
 
 // admit returns the values of a message that the rule must judge now.

@@ -21,6 +21,8 @@ type Options struct {
 	Identify func(context.Context, *probe.Match) (id, label string)
 	// Values gives the rule the values that came before it listened.
 	Values Values
+	// Early gives the rule the messages between the broker's start and its first subscription.
+	Early Early
 	// Declarations lets the rule judge declared values.
 	Declarations Declarations
 	// Users lets the rule use the roles and attributes of stored users.
@@ -38,13 +40,14 @@ type Rule struct {
 	reader payloadReader
 
 	// The lock of the table guards the remaining fields.
-	cleared    map[string]bool            // topics that were cleared since the last run
-	unreadable map[string]unreadableValue // by key, or by topic for a whole message; at most probe.MaxListed
-	format     payloadFormat
-	checked    checkedDevices
-	past       past
-	revision   uint64 // of the declarations at the last run
-	unread     int    // messages since the last run that were too large to read whole
+	cleared       map[string]bool            // topics that were cleared since the last run
+	unreadable    map[string]unreadableValue // by key, or by topic for a whole message; at most probe.MaxListed
+	format        payloadFormat
+	checked       checkedDevices
+	past          past
+	revision      uint64 // of the declarations at the last run
+	hasStayedGood bool   // at the last run, all matches awaited their end, and no value has been bad since
+	unread        int    // messages since the last run that were too large to read whole
 
 	waiting          map[string][]valueSample // by key, in the order of arrival
 	waitingCount     int
@@ -97,7 +100,7 @@ func (r *Rule) Run(ctx context.Context, of *probe.Run) error {
 		r.CloseUnlessOn(filter)
 	}
 	fresh, err := r.KeepListening(ctx, of, track.Subscription{
-		Filter: filter, OneDevice: r.OneDevice, RetainFlags: r.wantsRetainFlags(), Begin: r.beginConnection, Hear: r.hearValues,
+		Filter: filter, OneDevice: r.OneDevice, RetainFlags: r.wantsRetainFlags(), Begin: x.beginConnection, Hear: r.hearValues,
 	})
 	if err != nil {
 		return err
@@ -117,7 +120,8 @@ func (r *Rule) Run(ctx context.Context, of *probe.Run) error {
 	return cmp.Or(broken, r.TakeDecryptError(), undeclared, err, x.checkDetectors())
 }
 
-func (r *Rule) beginConnection(c *raw.Conn) {
+func (r *run) beginConnection(c *raw.Conn) {
 	r.Begin(time.Now(), tableFilter, nil)
 	r.beginPast(c)
+	r.hearEarly()
 }

@@ -28,7 +28,7 @@ type valueSample struct {
 	reading.Reading
 	item     string    // the name of its list element; "" if the element has none, and without Each
 	at       time.Time // when it arrived
-	taken    int64     // its own time, as Unix time in ms; 0 without Time, and for a current value
+	taken    int64     // its own time or that of firstAccepted, as Unix time in ms; 0 if it has neither
 	retained bool
 }
 
@@ -48,8 +48,8 @@ func (r *Rule) noteValue(v *reading.Reading, at time.Time, retained bool) {
 func (r *Rule) noteSample(s *valueSample) {
 	key := keyOf(s.Quantity)
 	x := r.termsOf(s.Topic, s.item)
-	isOld := s.taken != 0 && s.at.Sub(time.UnixMilli(s.taken)) > bufferedAfter
-	isLate := s.taken != 0 && r.latest[key] != nil && s.taken < r.latest[key].taken
+	isOld := r.Time != "" && s.taken != 0 && s.at.Sub(time.UnixMilli(s.taken)) > bufferedAfter
+	isLate := r.Time != "" && s.taken != 0 && r.latest[key] != nil && s.taken < r.latest[key].taken
 	if !x.isUnknown && !isLate && (!isOld || s.retained) && r.waiting[key] == nil {
 		r.judgeSample(s, x)
 		return

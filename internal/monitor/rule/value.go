@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -44,7 +45,7 @@ type unreadableValue struct{ topic, words, hint string }
 func (r *Rule) hearValues(_ string, at time.Time, m *packet.Publish) {
 	name := string(m.Topic())
 	switch size := len(m.Payload()); {
-	case isReplay(m), m.Retain() && r.Users != nil && r.Users.IsLeftOver(name):
+	case isReplay(m), r.past.isOutdatedCopy(m, at), m.Retain() && r.Users != nil && r.Users.IsLeftOver(name):
 		return
 	case size > r.longestMessage() || len(name) > longestTopic:
 		r.noteLongMessage(name)
@@ -67,7 +68,7 @@ func (r *Rule) hearValues(_ string, at time.Time, m *packet.Publish) {
 		return
 	}
 	for _, v := range r.past.admit(covered, m, at, func(v *reading.Reading) verdict { return r.judgeOwn(v, "") }) {
-		r.noteValue(&v, at, m.Retain())
+		r.noteSample(&valueSample{Reading: v, at: at, taken: firstAccepted(m, at), retained: m.Retain()})
 	}
 }
 
@@ -110,6 +111,20 @@ func isReplay(m *packet.Publish) bool {
 		}
 	}
 	return false
+}
+
+// firstAccepted returns when the first broker has accepted a message that has waited behind a bridge, in Unix ms. It
+// returns 0 for other messages.
+func firstAccepted(m *packet.Publish, arrived time.Time) int64 {
+	for key, value := range m.User() {
+		if string(key) != reading.TimeProperty {
+			continue
+		}
+		if ms, err := strconv.ParseInt(string(value), 10, 64); err == nil && ms > 0 && ms < arrived.UnixMilli() {
+			return ms
+		}
+	}
+	return 0
 }
 
 // noteCleared records an empty message, with which zigbee2mqtt gives up the topic of a renamed or removed device.
@@ -179,6 +194,11 @@ func (r *Rule) judgeSample(s *valueSample, x terms) {
 	if r.probe.HidesPayloads() {
 		text = ""
 	}
+	if r.Time == "" && s.taken == 0 { // the backlog is over
+		d.Lag = 0
+	} else if r.Time == "" { // a bridge keeps the order, whatever the clock at its far end does
+		s.taken = max(s.taken, d.Taken)
+	}
 	switch {
 	case r.Silent > 0:
 		r.noteUpdate(key, text, at, s.retained)
@@ -241,7 +261,7 @@ func (r *Rule) noteUpdate(key, text string, at time.Time, retained bool) {
 	}
 	d.Good = text
 	if d.Matched {
-		r.endMatch(d, probe.Recovered, r.goodWords(d), at)
+		r.endWell(d, probe.Recovered, r.goodEvidence(d), at)
 	}
 	d.Gone = false
 	d.Away = at.UnixMilli()
@@ -252,6 +272,7 @@ func (r *Rule) noteBad(d *entry, text string, at time.Time) {
 		d.BadAt = at.UnixMilli()
 		d.GoodAt = 0
 	}
+	r.hasStayedGood = false
 	d.Bad = text
 	d.Heard = at.UnixMilli()
 	r.matchIfDue(d, at)
@@ -292,7 +313,7 @@ func (r *Rule) endIfAccepted(d *entry, rule *settings, now time.Time) {
 	case d.Bad == "" || verdict == bad:
 		return
 	case verdict >= good && rule.hasLimit():
-		r.endMatch(d, probe.WithinNewLimit, d.label()+" is "+r.describe(d, d.Bad)+", within the new limit", now)
+		r.endWell(d, probe.WithinNewLimit, probe.Evidence{Name: d.label(), State: r.describe(d, d.Bad), Detail: ", within the new limit"}, now)
 	default: // the rule looks for something else now, which says nothing about the value
 		r.endMatch(d, probe.NotSelected, probe.RuleChanged, now)
 	}
@@ -311,9 +332,6 @@ func (r *run) adopt(now time.Time) {
 		}
 		if key != awaitedKey && !reading.IsDeclared(d.Field) && d.List == "" {
 			d.Device = r.deviceOf(d.Topic)
-		}
-		if r.Time == "" {
-			d.ownTimes = ownTimes{}
 		}
 		if !r.hasOwnLimits() {
 			d.Crossed = ""
@@ -386,7 +404,7 @@ func (r *run) checkValue(d *entry, now time.Time) {
 		if last := r.latest[keyOf(d.quantity())]; last != nil { // a device may send the same readings again
 			last.reported = append(last.reported[max(len(last.reported)-maxEarlier+1, 0):], period{From: d.Away, To: d.GoodAt})
 		}
-		r.endMatch(d, probe.Recovered, r.goodWords(d), time.UnixMilli(d.GoodAt))
+		r.endWell(d, probe.Recovered, r.goodEvidence(d), time.UnixMilli(d.GoodAt))
 		d.Over = true
 		return
 	}

@@ -2,6 +2,7 @@ package rule
 
 import (
 	"bytes"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -90,6 +91,9 @@ func (b *ruleBench) play(c probe.Check, script string) {
 			m := packet.Message{Retain: word == "retained"}
 			if word == "replayed" {
 				m.User = []packet.UserProperty{{Key: reading.ReplayProperty, Value: "then"}}
+			}
+			if waited, err := time.ParseDuration(word); err == nil { // behind a bridge
+				m.User = []packet.UserProperty{{Key: reading.TimeProperty, Value: fmt.Sprint(b.now.Add(-waited).UnixMilli())}}
 			}
 			if m.Retain || m.User != nil {
 				word, rest, _ = strings.Cut(rest, " ")

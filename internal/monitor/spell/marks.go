@@ -83,6 +83,16 @@ func (k *Marks) Differ(open Open) bool {
 	return len(k.isTold) != len(open)
 }
 
+// Cover reports whether all open spells are marked.
+func (k *Marks) Cover(open Open) bool {
+	for _, s := range open {
+		if _, isMarked := k.isTold[s]; !isMarked {
+			return false
+		}
+	}
+	return true
+}
+
 // Knows reports whether the receiver knows the start of a spell, which may be nil.
 func (k *Marks) Knows(s *Spell) bool { return k.isTold[s] }
 

@@ -17,6 +17,10 @@ import (
 func (w *Watcher) runOnline(ctx context.Context, r *probe.Run) error {
 	fresh, err := w.listen(ctx, r, func(name string, at time.Time, m *packet.Publish) {
 		w.hearState(name, string(m.Payload()), at, m.Retain())
+		if d := w.All[name]; d != nil && d.Away != 0 {
+			d.stateTopic = string(m.Topic())
+			d.hasNewState = true
+		}
 	})
 	if err != nil {
 		return err
@@ -29,7 +33,39 @@ func (w *Watcher) runOnline(ctx context.Context, r *probe.Run) error {
 	if err := w.TakeDecryptError(); err != nil {
 		return err
 	}
+	w.ignoreOldWills(ctx)
 	return w.checkStates(r.Result, r.Filter(), time.Now())
+}
+
+// ignoreOldWills takes a device for online if only a late will says otherwise.
+func (w *Watcher) ignoreOldWills(ctx context.Context) {
+	if w.OldWills == nil {
+		return
+	}
+	names := map[string]string{} // by topic
+	topics := map[string]bool{}
+	w.Lock()
+	for name, d := range w.All {
+		if d.Away != 0 && d.stateTopic != "" {
+			names[d.stateTopic] = name
+			topics[d.stateTopic] = true
+			d.hasNewState = false
+		}
+	}
+	w.Unlock()
+	if len(topics) == 0 {
+		return
+	}
+	old := w.OldWills(ctx, topics) // it may list the devices of this probe
+	now := time.Now()
+	w.Lock()
+	defer w.Unlock()
+	for _, topic := range old {
+		if d := w.All[names[topic]]; d != nil && d.Away != 0 && !d.hasNewState {
+			w.noteReturn(names[topic], d, now.Sub(time.UnixMilli(d.Away)), now)
+			d.Away = 0
+		}
+	}
 }
 
 // retainedStates waits for the retained messages of a new subscription, for at most bound unless Listen is set.

@@ -182,7 +182,12 @@ func parse(all []entry, m *numbered) []entry {
 	}
 	var hasThermometer, hasSensor bool
 	for v := range values {
-		all = append(all, place.with(new(v.Reading(topic))))
+		r := v.Reading(topic)
+		e := place.with(&r)
+		if m.Client == "" && m.Source == Recorded {
+			e.detail = &detail{topic: r.Topic, path: r.Path, unit: r.Unit, changed: e.millis, isWill: true}
+		}
+		all = append(all, e)
 		hasThermometer = hasThermometer || isOnBus(v.Field)
 		hasSensor = hasSensor || v.Field != "Time"
 	}

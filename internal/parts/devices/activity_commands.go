@@ -37,6 +37,7 @@ func (a *API) commandFilters(b *broker.Broker, x *subject) (filters []string) {
 func (a *API) commandsOf(b *broker.Broker, r *roster, x *subject) *activity.Commands {
 	c := &activity.Commands{
 		History: a.recorded(), Clients: maps.Clone(x.clients), Filters: a.commandFilters(b, x), IsOwn: privileged.Of(b).IsOwnClient,
+		IsTracked: privileged.Of(b).IsTracked,
 	}
 	if x.gateway != nil {
 		c.Gateway = x.gateway.clients

@@ -58,7 +58,7 @@ func TestADetectorThatHasLeftStaysMissingWhenZigbeeRestarts(t *testing.T) {
 		h.crash("zigbee")
 		h.setUser("hub", true)
 		h.pass(7)
-		h.expect("its gateway is disabled", cellarEnded)
+		h.expect("its gateway is disabled", "removed device zigbee:cellar")
 	})
 }
 

@@ -43,6 +43,9 @@ func (a *API) denials(ctx context.Context, s *api.Server, r *roster, e *entry, r
 	own := map[string]bool{}      // the device's client identifiers
 	open := map[string][]string{} // by action, the topics that are denied only because no rule allows them
 	for _, x := range report.Denied {
+		if x.Last.UnixMilli() <= r.removedAt(e) { // an earlier user of this name
+			continue
+		}
 		own[x.ClientID] = true
 		if slices.ContainsFunc(d.Topics, func(o DeviceDenial) bool { return o.Action == x.Action && o.Topic == x.Topic }) {
 			continue

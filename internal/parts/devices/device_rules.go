@@ -114,15 +114,15 @@ func describeRule(p monitor.StoredProbe, state monitor.RuleState, e *entry) Devi
 	switch {
 	case slices.ContainsFunc(e.matches(), func(m DeviceMatch) bool { return m.Probe == p.Name }):
 		x.State = "matches"
-	case state.Status == monitor.RuleMatches && x.All != "" && e.gatewayBase() != "":
+	case state.Health.State == monitor.Alerting && x.All != "" && e.gatewayBase() != "":
 		x.State = "matches"
 	case state.Probe == "":
 		x.State = "failing"
 		x.Note = "the rule is not running; `myelin ctl probe stored` shows why"
-	case state.Problem != "":
+	case state.Health.Why == monitor.CannotCheck:
 		x.State = "failing"
 		x.Note = state.Problem
-	case state.Status == monitor.RuleUnseen:
+	case state.Health.State == monitor.Unknown:
 		x.State = "unseen"
 		x.Note = monitor.RuleUnseen
 	}

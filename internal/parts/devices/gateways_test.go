@@ -222,7 +222,7 @@ func TestAGatewayThatIsRetired(t *testing.T) {
 		hub := identity.User{Name: "hub", Profile: &identity.Profile{Disabled: true}}
 		setUser("hub", hub.Value())
 		h.pass(7)
-		h.expect("disabled", "resolved device hub")
+		h.expect("disabled", "removed device hub")
 		hub.Disabled = false
 		setUser("hub", hub.Value())
 		h.pass(3)
@@ -232,6 +232,6 @@ func TestAGatewayThatIsRetired(t *testing.T) {
 		setUser("hub", nil)
 		setUser("plug", nil)
 		h.pass(7)
-		h.expect("removed", "resolved device hub")
+		h.expect("removed", "removed device hub")
 	})
 }

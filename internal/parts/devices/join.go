@@ -64,11 +64,12 @@ type details struct {
 	children       []int32
 	baseOfChildren string // the base topic of the Zigbee network that is listed below it; "" if it shares its user
 
-	asGateway  *gateway
-	definition *zigbee.Definition
-	declared   *declaredPart
-	idPrefix   string // keeps the devices of two gateways apart
-	matches    []DeviceMatch
+	asGateway   *gateway
+	definition  *zigbee.Definition
+	declared    *declaredPart
+	idPrefix    string // keeps the devices of two gateways apart
+	matches     []DeviceMatch
+	heardTopics []string // see addHeardUsers
 
 	address         string // identifies a device behind a gateway, whatever its name
 	hasAvailability bool   // its gateway says whether it is online
@@ -137,7 +138,7 @@ func (e *entry) isOnline() bool { return e.state == judge.Online || e.state == j
 // visibleTo reports whether a caller may know of the device. Only administrators can list the stored users.
 func (e *entry) visibleTo(admin bool) bool {
 	onlyStored := e.source == fromUser && !e.group && e.ID == "" && e.probe == nil && e.attention != judge.Alarmed && e.matches() == nil
-	return e.source != dropped && (admin || !onlyStored)
+	return e.source != dropped && (admin || !onlyStored || e.heardTopics() != nil)
 }
 
 // roster is a snapshot of all devices. Its entries do not change once API.join has built it, so requests can share it
@@ -359,6 +360,7 @@ func (a *API) join(ctx context.Context, s *api.Server, reports []nodeReport, per
 		a.addAlarms(r, discovery.Values)
 	}
 	a.addMatches(ctx, r, s.Broker())
+	a.addHeardUsers(r, s.Broker())
 	r.addRefusalsAtHosts()
 	r.applySharedAvailability(discovery.Values)
 	r.markDownGateways(a.started)

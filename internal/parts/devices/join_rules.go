@@ -27,6 +27,7 @@ type DeviceMatch struct {
 	Severity string    `json:"severity" doc:"critical or warning."`
 	Since    time.Time `json:"since,omitzero"`
 	Device   string    `json:"device" doc:"The rule's name for the device, as used by forget-device."`
+	Battery  bool      `json:"battery,omitempty" doc:"The value is the state of a battery."`
 }
 
 // addMatches gives each match of a rule on this broker to its device.
@@ -75,7 +76,7 @@ func (a *API) isUnheardAlarm(p monitor.StoredProbe, m *probe.Match) bool {
 
 // addMatch adds a match and its finding. A critical match takes the place of the alarm that the same value gives.
 func (x *details) addMatch(rule *monitor.RuleState, m *probe.Match, isAlarm bool) {
-	x.matches = append(x.matches, DeviceMatch{rule.Probe, m.Readable(), rule.Severity, m.Since.UTC(), m.Device})
+	x.matches = append(x.matches, DeviceMatch{rule.Probe, m.Readable(), rule.Severity, m.Since.UTC(), m.Device, m.Quantity().IsBattery()})
 	f := judge.Finding{
 		Trouble: judge.MatchesRule, Topic: m.Topic, Count: 1, Since: m.Since.UTC(), Last: m.Since.UTC(), Probe: rule.Probe,
 		Condition: rule.Condition, Warning: rule.Severity == "warning", Found: cause.Words{Seen: m.Readable()},
@@ -123,7 +124,7 @@ func (r *roster) deviceWithTopic(name, topic string) int32 {
 func (r *roster) namedUser(name, topic string) int32 {
 	user := rule.NamedUser(name, "", func(user string) bool {
 		i, ok := r.users[user]
-		return ok && !r.all[i].group && (name != topic || r.all[i].reported.state == judge.Never)
+		return ok && !r.all[i].group && (name != topic || r.all[i].reported.state == judge.Never || r.all[i].heardTopics() != nil)
 	})
 	if user == "" {
 		return -1

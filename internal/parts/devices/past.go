@@ -125,7 +125,7 @@ func (x *subject) topics() []string {
 	case x.source == fromDeclaration:
 		return x.declared().topics
 	}
-	return nil
+	return x.heardTopics()
 }
 
 func newSenders() *recorder.Senders {
@@ -148,7 +148,7 @@ func (a *API) trace(ctx context.Context, some []*subject, from time.Time) error 
 			zigbee = append(zigbee, x)
 		} else if x.source == fromDeclaration && x.details.hasAvailability && declared.FollowsChanges(x.declared().entities) {
 			declaring = append(declaring, x)
-		} else if (x.source == fromUser || x.source == fromClient) && a.recordsPresence() {
+		} else if (x.source == fromUser || x.source == fromClient) && x.heardTopics() == nil && a.recordsPresence() {
 			byKey[x.addPresence(of)] = x
 			x.uptime.Traced = true
 		}

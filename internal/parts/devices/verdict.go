@@ -26,6 +26,8 @@ type DeviceProblem struct {
 	Particulars string    `json:"particulars,omitempty" doc:"A sentence that follows the text."`
 	Critical    bool      `json:"critical,omitempty"`
 	Denied      bool      `json:"denied,omitempty" doc:"The ACL denies the topic, so a rule could allow it."`
+	Probe       string    `json:"probe,omitempty" doc:"The rule that a value matches."`
+	Detectors   int       `json:"detectors,omitempty" doc:"For a gateway: the number of detectors that cannot report."`
 }
 
 // facts returns what is known about the device, as input for judge.Device.
@@ -132,6 +134,6 @@ func problemOf(f judge.Finding) DeviceProblem {
 	return DeviceProblem{
 		Text: words.Seen, Usually: words.Usually, Count: f.Count, AtLeast: f.AtLeast, Since: f.Since, Last: f.Last,
 		Reason: f.Reason(), Topic: topic, Title: f.Title(1), Particulars: phrase.Capitalize(f.Particulars()),
-		Critical: f.IsCritical(), Denied: isDenied && !isClosed,
+		Critical: f.IsCritical(), Denied: isDenied && !isClosed, Probe: f.Probe, Detectors: f.Detectors,
 	}
 }

@@ -138,18 +138,16 @@ func TestAWatchFollowsAReplacementThatIsRenamed(t *testing.T) {
 	})
 }
 
-func TestABrokenLinkIsNamed(t *testing.T) {
+// The value may be about another link, such as one to a cloud.
+func TestAConnectivityValueMakesNoDeviceOffline(t *testing.T) {
 	inDetectorHome(t, func(h *detectorHome) {
 		h.startRadio("")
 		h.send("radio", "homeassistant/binary_sensor/attic/config",
 			`{"name": "Cloud", "device_class": "connectivity", "state_topic": "radio/cloud", "device": {"identifiers": ["attic"]}}`)
 		h.send("radio", "radio/cloud", "OFF")
 		h.pass(1)
-		h.mustStore(watchIn{Device: "attic", Silent: "1m"})
-		h.pass(3)
-		const want = `Its value "Cloud" is disconnected`
-		if p := h.detail("attic").Problem; p == nil || p.Text != want || p.Usually != "" {
-			h.t.Errorf("got the problem %+v, want only %s", p, want)
+		if d := h.detail("attic"); d.State == "offline" || d.Problem != nil {
+			h.t.Errorf("the device is %s, with the problem %+v", d.State, d.Problem)
 		}
 	})
 }

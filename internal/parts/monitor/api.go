@@ -28,6 +28,8 @@ type API struct {
 	// Sight looks up the state of a watched device; see monitor.Broker. The devices part sets it before the monitor
 	// runs.
 	Sight func(ctx context.Context, id string, limit time.Duration) (watch.Sighting, error)
+	// OldWills is the monitor.Broker.OldWills of the broker.
+	OldWills watch.OldWills
 	// CheckSelection returns an error if the roles or attributes of a rule seem to be mistyped. It may be nil.
 	CheckSelection func(monitor.StoredProbe) error
 	// Complete adds what only the devices part knows to a probe that is about to be stored. It may be nil.

@@ -127,7 +127,7 @@ func lastResults(states []monitor.State) map[string]map[string]*probe.Result {
 func workOf(a remote.Status, last map[string]*probe.Result) (all []AgentWork) {
 	for _, w := range a.Work {
 		if r := last[w.Probe]; r != nil && r.Scheduled.After(w.Last) {
-			w.State = monitor.Verdict(r)
+			w.State = monitor.HealthOf(r, nil, "").RunState()
 			w.Last = r.Scheduled
 		}
 		if a.Ended || !w.Next.After(w.Last) {
@@ -137,7 +137,7 @@ func workOf(a remote.Status, last map[string]*probe.Result) (all []AgentWork) {
 	}
 	if a.Work == nil {
 		for _, name := range slices.Sorted(maps.Keys(last)) {
-			all = append(all, AgentWork{Probe: name, State: monitor.Verdict(last[name]), Last: last[name].Scheduled})
+			all = append(all, AgentWork{Probe: name, State: monitor.HealthOf(last[name], nil, "").RunState(), Last: last[name].Scheduled})
 		}
 	}
 	return all

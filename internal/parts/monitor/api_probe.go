@@ -31,6 +31,7 @@ type ProbeDetails struct {
 	Days        *int              `json:"certificate_days,omitempty" doc:"Days until the certificate expires."`
 	Rules       []RuleInfo        `json:"rules" doc:"Alert rules and objectives that apply to the probe."`
 	Places      []PlaceInfo       `json:"places"`
+	HealthInfo
 	RuleStatus
 }
 
@@ -75,6 +76,7 @@ func probeDetails(_ context.Context, m Monitoring, in *probeIn) (ProbeDetails, e
 		Target:      d.Target,
 		Labels:      d.Labels,
 		State:       stateOf(places),
+		HealthInfo:  healthInfo(healthOf(places)),
 		Maintained:  d.Maintained,
 		Interval:    api.Milliseconds(d.Interval),
 		Cron:        d.Cron,

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
@@ -15,15 +14,12 @@ import (
 
 const (
 	waitingKey = "losses/waiting"
-	// waitingPause is the least time between two writes that only add losses to those that already wait.
-	waitingPause = time.Minute
-	lossBytes    = 80 // in JSON, beyond those of the session
+	lossBytes  = 80 // in JSON, beyond those of the session
 )
 
 // waitingRecord keeps the losses that wait for a report in the catalog. Only one goroutine may call save.
 type waitingRecord struct {
 	record reportRecord
-	saved  time.Time
 
 	mu      sync.Mutex // guards the fields below
 	stored  []loss     // sorted by client ID
@@ -50,9 +46,8 @@ func (w *waitingRecord) current() (_ []loss, version uint64) {
 }
 
 // save stores as many of the pending losses as fit. stored and version are the results of current.
-func (w *waitingRecord) save(ctx context.Context, pending map[string]loss, stored []loss, version uint64, now time.Time) {
-	isTooSoon := len(stored) > 0 && len(pending) > 0 && now.Sub(w.saved) < waitingPause
-	if w.record.catalog == nil || isTooSoon {
+func (w *waitingRecord) save(ctx context.Context, pending map[string]loss, stored []loss, version uint64) {
+	if w.record.catalog == nil {
 		return
 	}
 	var next []loss
@@ -67,7 +62,5 @@ func (w *waitingRecord) save(ctx context.Context, pending map[string]loss, store
 	if slices.EqualFunc(next, stored, func(a, b loss) bool { return a.ClientID == b.ClientID }) {
 		return
 	}
-	if w.record.save(ctx, next, version) {
-		w.saved = now
-	}
+	w.record.save(ctx, next, version)
 }

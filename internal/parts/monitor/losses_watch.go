@@ -153,7 +153,7 @@ func (w *lossWatch) openReport(ctx context.Context, now time.Time) {
 	if all, _, _ := w.current(); all.mayOpen(now) {
 		w.reportPending(ctx, now)
 	}
-	w.waiting.save(ctx, w.pending, stored, version, now)
+	w.waiting.save(ctx, w.pending, stored, version)
 }
 
 // openLastReport ignores the pause, because the broker is stopping and may not have stored all losses.

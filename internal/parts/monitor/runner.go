@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"os"
 	"reflect"
-	"strings"
 	"sync/atomic"
 
 	"github.com/myelin-mqtt/myelin/internal/base/background"
@@ -133,14 +132,10 @@ func (x *runner) run(ctx context.Context, s *monitor.Service, c *monitor.Config)
 	return s.Monitor.Run(ctx)
 }
 
-// warnIgnored logs which part of the monitor's file has no effect, and which probes can fail unnoticed.
+// warnIgnored logs which part of the monitor's file has no effect.
 func warnIgnored(c *monitor.Config, log *slog.Logger) {
 	for _, f := range c.Ignored {
 		log.Warn("a part of the monitor's file is ignored", "err", f.String(), "hint", f.Hint)
-	}
-	if names := c.UnwatchedProbes(); len(names) > 0 {
-		log.Warn("no alert rule counts the failures of some probes", "probes", strings.Join(names, ", "),
-			"hint", "add {name: down, when: failed(3) >= 2} to `alerts`")
 	}
 }
 

@@ -78,6 +78,8 @@ func (s monitorStore) Broker() monitor.Broker {
 	b := monitor.Broker{Username: s.login.User, Password: s.login.Password, Sight: s.Sight, DeviceAt: s.DeviceAt, Values: s.API.Values}
 	b.Declarations = s.Declarations
 	b.Users = s.API.Users
+	b.OldWills = s.OldWills
+	b.Early = s.early.take
 	b.Page = s.Started.HTTP.PublicURL
 	if open, _ := splitByAuthentication(*s.Current.Load(), s.Host.Broker.Addresses()); len(open) > 0 {
 		b.Target = fromHere(open[0])

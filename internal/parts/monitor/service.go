@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -20,6 +21,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/transport"
 	"github.com/myelin-mqtt/myelin/internal/forward"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/monitor/rule"
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
 	"github.com/myelin-mqtt/myelin/internal/parts/forwards"
@@ -36,6 +38,7 @@ type service struct {
 	runner   runner
 	losses   *lossWatch
 	causes   *causeWatch
+	early    earlyMessages
 	// These fields are set once the broker is open.
 	group    *standby.Group // nil: the broker runs alone
 	forwards *forward.Set   // nil: the program has none
@@ -52,6 +55,7 @@ func newService(h *part.Host) part.Service {
 		s.started = make(chan struct{})
 		s.runner.onOpen = sync.OnceFunc(func() { close(s.started) })
 		x.Options = s.options
+		x.Subscribe = s.subscribe
 		x.Shared = func() map[string]string {
 			return map[string]string{"monitor.config": part.HashFile(s.settings.Config)}
 		}
@@ -76,6 +80,16 @@ func (s *service) useCatalog() (err error) {
 		return err
 	}
 	return errors.Join(s.losses.follow(s.Catalog), s.causes.follow(s.Catalog))
+}
+
+// subscribe keeps the first messages for the rules, if there may be any.
+func (s *service) subscribe(ctx context.Context) (stop func(), err error) {
+	isRule := func(p monitor.StoredProbe) bool { return p.Kind == probe.KindValue }
+	if s.settings.Config == "" && (s.Watchlist == nil || !slices.ContainsFunc(s.Watchlist.Probes.All(), isRule)) {
+		return func() {}, nil
+	}
+	s.early.log = s.Log
+	return s.early.keep(ctx, s.Broker)
 }
 
 func (s *service) extend(o *api.Options) {

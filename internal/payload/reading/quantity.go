@@ -22,12 +22,18 @@ func QuantityOf(topic, path string) (q Quantity, isValue bool) {
 // FilterOf returns the Filter of the quantities on a topic. It is the same for all reports of one Tasmota or Shelly.
 func FilterOf(topic string) string { return sourceOf(topic).filter }
 
+// answerLevels end the topics on which devices answer below the prefix of their commands.
+var answerLevels = []string{"ack", "reply", "response", "result", "state", "status"}
+
 // IsCommand reports whether a topic carries commands to a device.
 func IsCommand(topic string) bool {
 	levels := split(make([]string, 0, usualParts), topic, "/")
 	isVerb := func(level string) bool { return level == "set" || level == "get" || level == "command" }
 	isCall := strings.HasSuffix(topic, "/rpc") && !strings.HasSuffix(topic, shellyEvents)
-	return isCall || slices.Contains(levels, "cmnd") || slices.ContainsFunc(levels[max(1, len(levels)-2):], isVerb)
+	isPrefix := func(level string) bool { return level == "cmd" || level == "commands" }
+	isAnswer := slices.Contains(answerLevels, levels[len(levels)-1])
+	isBelowPrefix := slices.Contains(levels, "cmnd") || (!isAnswer && slices.ContainsFunc(levels, isPrefix))
+	return isCall || isBelowPrefix || slices.ContainsFunc(levels[max(1, len(levels)-2):], isVerb)
 }
 
 // Name returns a short label: the last key of the field or, if the field says nothing, the last meaningful level of

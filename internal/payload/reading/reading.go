@@ -154,3 +154,7 @@ func (f Field) below(key string) Field {
 	}
 	return Field{Path: f.Path + "." + key, Name: f.Name + "_" + key, Depth: f.Depth + 1}
 }
+
+// TimeProperty is the user property with which a bridge passes on when the first broker has accepted a message that has
+// waited, in Unix milliseconds.
+const TimeProperty = "myelin-time"

@@ -154,20 +154,21 @@ func (d *daemon) services(ctx context.Context, ready func()) []service {
 		{"the files beside the store", d.verifySideFiles},
 		{"the authority", func() (func(), error) { return d.runAuthority(ctx) }},
 		{"the watcher of addresses", func() (func(), error) { return background.Start(ctx, d.watchAddresses), nil }},
-	}, d.ofParts(ctx, func(s part.Service) starter { return s.Start }), []service{
-		{"the garbage collector", func() (func(), error) { ready(); return manageHeap(d.Env, d.Started.Node != ""), nil }},
-		{"the profiling server", d.servePprof},
-		{"the HTTP server", func() (func(), error) { return d.openWeb(ctx) }},
-		{"ACME", d.runACME},
-		{"the certificate watcher", d.watchCerts},
-	}, d.ofParts(ctx, func(s part.Service) starter { return s.Run }), []service{
-		{"a reload", func() (func(), error) { return func() { d.stopReloads() }, nil }}, // it starts when the listeners are open
-		{"the watcher of authentication files", d.watchAuthentication},
-		{"the watcher of the store", func() (func(), error) {
-			return background.Start(ctx, func(ctx context.Context) { exitOnFailure(ctx, d.Log, d.Broker.Healthy, d.Fail) }), nil
-		}},
-		{"systemd", func() (func(), error) { return d.notifySystemd(ctx), nil }},
-	})
+	}, d.ofParts(ctx, func(s part.Service) starter { return s.Subscribe }),
+		d.ofParts(ctx, func(s part.Service) starter { return s.Start }), []service{
+			{"the garbage collector", func() (func(), error) { ready(); return manageHeap(d.Env, d.Started.Node != ""), nil }},
+			{"the profiling server", d.servePprof},
+			{"the HTTP server", func() (func(), error) { return d.openWeb(ctx) }},
+			{"ACME", d.runACME},
+			{"the certificate watcher", d.watchCerts},
+		}, d.ofParts(ctx, func(s part.Service) starter { return s.Run }), []service{
+			{"a reload", func() (func(), error) { return func() { d.stopReloads() }, nil }}, // it starts when the listeners are open
+			{"the watcher of authentication files", d.watchAuthentication},
+			{"the watcher of the store", func() (func(), error) {
+				return background.Start(ctx, func(ctx context.Context) { exitOnFailure(ctx, d.Log, d.Broker.Healthy, d.Fail) }), nil
+			}},
+			{"systemd", func() (func(), error) { return d.notifySystemd(ctx), nil }},
+		})
 }
 
 // openBroker opens the data directory and the broker, which does not listen yet.

@@ -43,6 +43,8 @@ type Service struct {
 	// Files lists the part's files in the data directory. The daemon logs any that were changed or removed since the
 	// last run.
 	Files []File
+	// Subscribe runs before the Start of any part, so that the part can hear the first message of a bridge.
+	Subscribe func(ctx context.Context) (stop func(), err error)
 	// Start runs when the broker is open, before the HTTP server and the listeners. ctx ends when the shutdown begins.
 	Start func(ctx context.Context) (stop func(), err error)
 	// Extend adds the part's operations to the HTTP server.

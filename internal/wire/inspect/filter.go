@@ -127,13 +127,13 @@ func (f *Filter) facts(x *wire.Packet) Facts {
 }
 
 // decodedPayload returns the decoded value of a JSON payload. If the payload is not JSON, or exceeds the limits of
-// reading.Unmarshal, it returns the payload as a string.
+// reading.Decode, it returns the payload as a string.
 func decodedPayload(b []byte) any {
 	if first := bytes.TrimLeft(b, " \t\r\n"); len(first) == 0 || !bytes.ContainsRune([]byte(`{["-0123456789tfn`), rune(first[0])) {
 		return string(b)
 	}
-	var v any
-	if reading.Unmarshal(b, &v) != nil {
+	v, err := reading.Decode(b)
+	if err != nil {
 		return string(b)
 	}
 	return v

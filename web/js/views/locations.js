@@ -127,5 +127,5 @@ function cell(at, page) {
   if (at.state === 'failing')
     return h('span.state.failing', mark('failing'), h('span', 'since ', time(at.since ?? page.now, page.now)))
   if (at.state === 'ok' || at.state === 'stale') return mark(stateOf(at.state))
-  return state(stateOf(at.state), at.state === 'new' ? 'not run yet' : at.state)
+  return state(stateOf(at.state), at.state === 'new' ? 'no result yet' : at.state)
 }

@@ -137,10 +137,9 @@ export function brokerColumn({ listeners, history, state, forwards, nodes, named
 
 /** @param {Probe[]} probes */
 function passing(probes) {
-  const ran = probes.filter((it) => it.state !== 'new')
-  return ran.length
-    ? share(ran.filter((it) => it.state === 'ok').length, ran.length, 'passing')
-    : 'Not run yet'
+  const known = probes.filter((it) => it.state !== 'new')
+  const fine = known.filter((it) => it.state === 'ok' && it.places.every(({ health }) => health !== 'alerting'))
+  return known.length ? share(fine.length, known.length, 'passing') : 'No result yet'
 }
 
 /** "Both passing", "1 of 3 passing". @param {number} good @param {number} all @param {string} word */

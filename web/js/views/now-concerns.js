@@ -212,7 +212,7 @@ function missingOne({ first }, page) {
 
 /** "Its 9 devices cannot report, including 1 detector." @param {Cause['first']} gateway */
 function cutOff({ children, problem }) {
-  const detectors = problem?.particulars?.match(/^[\d,]+ detectors?/)?.[0]
+  const detectors = problem?.detectors && plural(problem.detectors, 'detector')
   return (
     children &&
     `Its ${plural(children, 'device')} cannot report${detectors ? `, including ${detectors}` : ''}. `

@@ -98,7 +98,7 @@ export function latestValues(listed, page) {
 export function lowBatteries(listed, now) {
   const names = listed
     .filter((it) => isPresent(it, now) && it.latest?.some(({ low }) => low))
-    .filter((it) => !it.matches?.some(({ text }) => /batter/i.test(text)))
+    .filter((it) => !it.matches?.some(({ battery }) => battery))
     .map((it) => it.name)
   return names.length > 0 && h('span.warn', ' Low battery: ', some(names, names.length), '.')
 }

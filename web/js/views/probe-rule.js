@@ -21,17 +21,23 @@ import { editProbe } from './probe-stored.js'
 /** @import { Page } from '../view.js' */
 /** @typedef {Answer<'/monitor/stored-probes'>['items'][number]} Stored */
 
+/** @type {Record<string, string>} */
+const doubts = {
+  'not run': 'Not run yet',
+  blind: 'No value seen yet',
+  stale: 'Not running',
+  paused: 'Paused',
+}
+
 /**
+ * @param {{ health: string, health_reason?: string, matching?: number }} rule
  * @param {Problem | undefined} problem
- * @param {Stored | undefined} stored only administrators get it
  */
-export function ruleState(problem, stored) {
-  if (problem?.matching)
-    return state(stateOf('alert', problem.severity), `Alert for ${plural(problem.matching, 'device')}`)
-  if (problem) return state('failing', 'Not working')
-  return stored?.status === 'no value seen yet'
-    ? state('silent', 'No value seen yet')
-    : state('ok', 'No alert')
+export function ruleState({ health, health_reason: doubt = '', matching = 0 }, problem) {
+  if (health === 'alerting')
+    return state(stateOf('alert', problem?.severity), `Alert for ${plural(matching, 'device')}`)
+  if (health === 'fine') return state('ok', 'No alert')
+  return doubt === 'cannot check' ? state('failing', 'Not working') : state('silent', doubts[doubt])
 }
 
 /**
@@ -46,7 +52,7 @@ export function rule(it, problem, stored, silenced, page) {
   const heading = head(probeTitle(it.probe), {
     path: [toProbes(page)],
     lead: [
-      ruleState(problem, stored),
+      ruleState(it, problem),
       h('code.name', name(it.subscribe ?? '')),
       it.checked ? h('span', `${plural(it.checked, 'device')} checked`) : null,
     ],
@@ -109,10 +115,9 @@ export function earlierMatches(events, page) {
       events.items.map((it) =>
         h(
           'li',
-          time(it.time, page.now),
+          time(it.until ?? it.since ?? it.time, page.now),
           mark(
-            { began: /** @type {const} */ ('warning'), recovered: /** @type {const} */ ('ok') }[it.state] ??
-              'silent',
+            { began: stateOf('alert', it.severity), recovered: stateOf('ok') }[it.state] ?? 'silent',
           ),
           h('span.name', name(it.text, 300)),
         ),

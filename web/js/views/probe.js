@@ -177,13 +177,13 @@ function lead(it, page) {
     failing: 'Failing',
     ok: 'Passing',
     stale: 'Last measured',
-    new: 'Not run yet',
+    new: it.health_reason === 'blind' ? 'No device heard yet' : 'Not run yet',
     paused: 'Paused',
   }
   const word = it.maintained
     ? 'In maintenance'
     : (words[/** @type {keyof typeof words} */ (it.state)] ?? it.state)
-  const long = since && age(since, page.now)
+  const long = it.state !== 'new' && since && age(since, page.now)
   const text =
     !long || it.maintained ? word : it.state === 'stale' ? `${word} ${long} ago` : `${word} for ${long}`
   return [

@@ -1,4 +1,3 @@
-import { get, later } from '../api.js'
 import { concernQueries } from '../concerns.js'
 import { h } from '../dom.js'
 import { asSentence, name, plural } from '../format.js'
@@ -13,7 +12,6 @@ import { ruleState } from './probe-rule.js'
 /** @import { Problem } from '../concerns.js' */
 /** @import { Probe } from '../parts/probe-list.js' */
 /** @import { Page } from '../view.js' */
-/** @import { Stored } from './probe-rule.js' */
 
 export default view({
   title: 'Probes',
@@ -21,9 +19,8 @@ export default view({
   needs: () => ({
     ...probeQueries(),
     problems: concernQueries.problems,
-    stored: later(get('/monitor/stored-probes')),
   }),
-  draw({ probes, day, figures, problems, stored }, page) {
+  draw({ probes, day, figures, problems }, page) {
     noteTitles(probes?.items)
     const all = join(probes?.items ?? [], day, figures)
     const list = probeList(listed(all, page), page)
@@ -32,7 +29,7 @@ export default view({
     const watches = all.filter((it) => isBell(it.places[0]))
     const rules = all.filter((it) => isRule(it.places[0]))
     const troubled = [...watches, ...rules].some((it) => problemOf.has(it.name))
-    const alerts = onDevices(watches, rules, problemOf, stored?.items ?? [], page)
+    const alerts = onDevices(watches, rules, problemOf, page)
     return troubled ? [alerts, list] : [list, alerts]
   },
 })
@@ -43,14 +40,12 @@ export default view({
  * @param {Probe[]} watches
  * @param {Probe[]} rules
  * @param {Map<string, Problem>} problemOf
- * @param {Stored[]} stored
  * @param {Page} page
  */
-function onDevices(watches, rules, problemOf, stored, page) {
+function onDevices(watches, rules, problemOf, page) {
   if (!watches.length && !rules.length) return null
   const missing = watches.flatMap((it) => problemOf.get(it.name) ?? [])
   const calm = watches.length - missing.length
-  const storedAs = new Map(stored.map((it) => [it.probe, it]))
   /** @param {Problem} it */
   const watchRow = (it) =>
     h(
@@ -71,7 +66,7 @@ function onDevices(watches, rules, problemOf, stored, page) {
       'li',
       { key: it.name },
       probeLink(page, it.name),
-      ruleState(problem, storedAs.get(it.name)),
+      ruleState(it.places.find(({ health }) => health === 'alerting') ?? it.places[0], problem),
       why && h('p.soft', why),
     )
   }

@@ -27,7 +27,8 @@ type Commands struct {
 	Gateway map[string]bool // those of its gateway, if that receives the commands for it
 	Filters []string        // the topic filters on which the device takes commands
 
-	IsOwn func(clientID string) bool // reports whether a sender is part of Myelin
+	IsTracked func(topic string) bool    // a tracked message is a command, even after the ledger has forgotten it
+	IsOwn     func(clientID string) bool // reports whether a sender is part of Myelin
 }
 
 // stamp is what the ledger and the history both know of a message.
@@ -90,7 +91,7 @@ func (c *Commands) untracked(ctx context.Context, period recorder.Period, n int)
 	if c.History == nil || len(c.Filters) == 0 {
 		return nil, nil
 	}
-	isToDevice := func(name string) bool { return reading.IsCommand(name) && c.matches(name) }
+	isToDevice := func(name string) bool { return (reading.IsCommand(name) || c.IsTracked(name)) && c.matches(name) }
 	err := c.History.ReadBack(ctx, period, &recorder.Senders{Match: isToDevice}, func(m *recorder.Record) bool {
 		if !c.Clients[m.Client] && len(c.idsOf(stampOfRecord(m))) == 0 {
 			events = append(events, c.event(m))

@@ -61,7 +61,7 @@ func (c StateChanges) ApplyTo(x *Record, index *declared.Index, entities []*decl
 		if i+1 < len(all) {
 			s.to = all[i+1].Changed.UnixMilli()
 		}
-		if s.from >= x.Known && values.Online(index, entities).Text == declared.On {
+		if s.from >= x.Known && values.AnyAvailable(entities).Text == declared.On {
 			x.stays = append(x.stays, s)
 		}
 	}
