@@ -60,7 +60,7 @@ func (b *Broker) amend(ctx context.Context, a amendment) error {
 	if id := a.clientID; id == "" || !isProtocolText(id) || !isProtocolText(a.user) {
 		return &packet.Error{Code: packet.ClientIdentifierNotValid, Text: "no client can have this identifier and user name"}
 	}
-	if strings.HasPrefix(a.clientID, ForwardPrefix) || b.forwards.MaxQueued(a.clientID) > 0 || b.directory.isForward(a.clientID) {
+	if isReservedID(a.clientID) || b.forwards.MaxQueued(a.clientID) > 0 || b.directory.isForward(a.clientID) {
 		return &packet.Error{Code: packet.ClientIdentifierNotValid, Text: "the client identifier belongs to the broker"}
 	}
 	for end := time.Now().Add(amendTimeout); ; time.Sleep(amendPause) {

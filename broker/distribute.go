@@ -258,7 +258,7 @@ func (w *worker) viaStore(sub *route.Sub[*session], p *packet.Publish) bool {
 // has it already.
 func (w *worker) stampFor(m *publication) []byte {
 	if m.entry.Forward && len(m.to.targets) > 0 && m.inbound.Tracking == nil {
-		return w.stampOf(m.from)
+		return w.stampOf(m.from, m.inbound.Sender)
 	}
 	return nil
 }

@@ -54,6 +54,8 @@ const (
 	DropRejected DropReason = event.DropRejected
 	// DropOutcomesFull: a tracked message was refused, because too many others wait for their outcomes.
 	DropOutcomesFull DropReason = event.DropOutcomesFull
+	// DropUnsubscribed: the message waited for a client that no longer has a matching subscription.
+	DropUnsubscribed DropReason = event.DropUnsubscribed
 )
 
 // DropReasons returns all reasons.

@@ -169,7 +169,7 @@ func (w *worker) sendHeld(s lockedSession, from held.Source) {
 	d := s.held.PopDirect()
 	switch _, expired := d.Msg.Left(w.now); {
 	case !w.stillEntitled(s, d.Msg, d.Options.group):
-		s.lose(d.Msg, DropDenied)
+		s.lose(d.Msg, w.whyNotEntitled(s, d.Msg))
 	case expired && d.Msg.At != w.now: // a message with an interval of 0 still goes to connected clients
 		s.lose(d.Msg, DropExpired)
 	default:

@@ -13,6 +13,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/pace"
 	"github.com/myelin-mqtt/myelin/internal/core/route"
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
+	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/topic"
@@ -36,20 +37,19 @@ type Message = packet.Message
 // Publish waits for slow subscribers only if QueueOptions.MinRate is set. If ctx is done while Publish is waiting, the
 // message may still have been published.
 func (b *Broker) Publish(ctx context.Context, m Message) error {
-	return b.publishPaced(ctx, m, false, func(p *packet.Publish) error { return b.publishAndWait(ctx, store.Inbound{}, p) })
+	return b.publishPaced(ctx, m, snapshot.Origin{}, func(p *packet.Publish) error { return b.publishAndWait(ctx, store.Inbound{}, p) })
 }
 
-// publishPaced checks and encodes a message of the program, and calls publish when the subscribers have room. If track
-// is set, the message is tracked even without a rule.
-func (b *Broker) publishPaced(ctx context.Context, m Message, track bool, publish func(*packet.Publish) error) error {
-	p, err := b.encodeOwn(&m)
+// publishPaced checks and encodes a message of the program, and calls publish when the subscribers have room.
+func (b *Broker) publishPaced(ctx context.Context, m Message, from snapshot.Origin, publish func(*packet.Publish) error) error {
+	p, err := b.encodeOwn(&m, &Client{ID: from.Client, Username: from.User})
 	if err != nil {
 		return err
 	}
-	if track {
-		p, err = b.track(p, "")
+	if from.Track {
+		p, err = b.track(p, from.Client)
 	} else {
-		p, err = b.trackByRule(b.options(), p, "")
+		p, err = b.trackByRule(b.options(), p, from.Client)
 	}
 	if err != nil {
 		return fmt.Errorf("publish to %.1000q: %w", m.Topic, err)
@@ -71,7 +71,7 @@ func (b *Broker) publishPaced(ctx context.Context, m Message, track bool, publis
 var errClosedTopic = &packet.Error{Code: packet.NotAuthorized, Text: "the topic belongs to the broker"}
 
 // encodeOwn checks and encodes a message of the program.
-func (b *Broker) encodeOwn(m *Message) (*packet.Publish, error) {
+func (b *Broker) encodeOwn(m *Message, from *Client) (*packet.Publish, error) {
 	isPresence := strings.HasPrefix(m.Topic, store.PresencePrefix) && b.options().SysClients
 	if isPresence || strings.HasPrefix(m.Topic, ForwardPrefix) || strings.HasPrefix(m.Topic, outcome.Prefix) {
 		return nil, fmt.Errorf("publish to %q: %w", m.Topic, errClosedTopic)
@@ -81,7 +81,7 @@ func (b *Broker) encodeOwn(m *Message) (*packet.Publish, error) {
 			b.log.Warn("the broker ignores Message.Expiry, because HasExpiry is not set", "topic", m.Topic)
 		})
 	}
-	p, err := b.encodeWithRule(nil, m)
+	p, err := b.encodeWithRule(from, m)
 	if err != nil {
 		return nil, fmt.Errorf("publish to %q: %w", m.Topic, err)
 	}

@@ -89,7 +89,7 @@ func (b *Broker) ClearRetained(ctx context.Context, topics []string) error {
 			if i == len(some)-1 {
 				m.QoS = packet.AtLeastOnce // once the last message is stored, so are all earlier messages
 			}
-			p, err := b.encodeOwn(&m)
+			p, err := b.encodeOwn(&m, nil)
 			if err != nil {
 				return err
 			}

@@ -34,6 +34,10 @@ func (p forProgram) Outcomes(ctx context.Context) (*outcome.Ledger, error) {
 	return p.b.store.Ledger(), err
 }
 
+func (p forProgram) CrowdingClients() []string {
+	return p.b.store.Ledger().Crowding(p.b.options().outcomeLimits().MaxSize)
+}
+
 func (b *Broker) wakeOutcomes() { wake(b.outcomes.ready) }
 
 // runOutcomes publishes and prunes outcomes until ctx is done.
@@ -59,7 +63,10 @@ func (b *Broker) runOutcomes(ctx context.Context) {
 
 // tendOutcomes publishes all outcomes that are ready, and keeps the ledger within its limits.
 func (b *Broker) tendOutcomes(ctx context.Context) error {
-	for ctx.Err() == nil && b.store.Ledger().Usage().Messages > 0 && b.store.PublishesOutcomes() {
+	for ctx.Err() == nil && b.store.Ledger().Usage().Messages > 0 {
+		if err := b.withdrawReplaced(ctx); err != nil || !b.store.PublishesOutcomes() {
+			return err
+		}
 		if err := b.pruneOutcomes(ctx); err != nil {
 			return err
 		}

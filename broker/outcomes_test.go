@@ -37,7 +37,7 @@ func (x *site) track(m Message) outcome.ID {
 	x.t.Helper()
 	x.settle()
 	m.Payload = []byte("on")
-	reach, err := privileged.Of(x.nodes[0].Broker).PublishAndCount(x.t.Context(), m, true)
+	reach, err := privileged.Of(x.nodes[0].Broker).PublishAndCount(x.t.Context(), m, snapshot.Origin{Track: true})
 	if err != nil {
 		x.t.Fatal(err)
 	}
@@ -371,10 +371,14 @@ func TestAFullLedgerRefusesAndLosesNothing(t *testing.T) {
 	eachStore(t, func(t *testing.T, x *site) {
 		privileged.OptionsOf(&x.o).Outcomes = outcome.Limits{MaxSize: 4 << 10, Keep: time.Minute}
 		x.start()
-		x.absent("pump", "cmd/#")
+		for i := range 20 { // each stays within its share
+			x.absent(fmt.Sprintf("p%02d", i), fmt.Sprintf("cmd/%c", 'c'+i))
+		}
+		x.absent("pmp", "cmd/a")
+		x.absent("pump", "cmd/b")
 		sender := x.connect(1, packet.Connect{ClientID: "sender"})
 		accepted := 0
-		for sender.publish(Message{Topic: "cmd/a"}) == packet.Success && accepted < 100 {
+		for sender.publish(Message{Topic: fmt.Sprintf("cmd/%c", 'c'+accepted)}) == packet.Success && accepted < 20 {
 			accepted++
 		}
 		sender.send(message("cmd/a", "", 0, 0))

@@ -6,6 +6,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/qos"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/topic"
 )
 
 // pump sends the session's waiting messages until its window is full. Unacknowledged messages of an earlier connection
@@ -45,7 +46,7 @@ func (w *worker) pumpWindow(s lockedSession) {
 		_, expired := x.Msg.Left(w.now)
 		switch again := x.Flags&qos.Resend != 0; {
 		case !again && !w.stillEntitled(s, x.Msg, x.Group):
-			s.deny(id, &x)
+			w.deny(s, id, &x)
 		case again && !w.mayResend(s, x.Msg, x.Group):
 			w.withhold(s, id, &x)
 		case expired && !again: // [MQTT-3.3.2-5]; a message that was sent before must be sent again, [MQTT-4.3.3-7]
@@ -72,11 +73,24 @@ func (w *worker) stillEntitled(s lockedSession, m *packet.Publish, group uint32)
 	return s.matchesSubscription(m)
 }
 
+// whyNotEntitled returns why stillEntitled is false.
+func (w *worker) whyNotEntitled(s lockedSession, m *packet.Publish) DropReason {
+	for filter := range s.suspended {
+		if f, err := topic.ParseFilter(filter); err == nil && topic.Match(f.Filter, string(m.Topic())) {
+			return DropDenied
+		}
+	}
+	if !w.mayReadLocked(s.session, m.Topic(), w.readCheckFor(m.Topic())) {
+		return DropDenied
+	}
+	return DropUnsubscribed
+}
+
 // deny removes a message that the client may not read. A message of a shared subscription goes to another member when
 // the session is unlocked, and any other message is dropped.
-func (s lockedSession) deny(id uint16, x *qos.Slot) {
+func (w *worker) deny(s lockedSession, id uint16, x *qos.Slot) {
 	if x.Flags&qos.Shared == 0 {
-		s.drop(id, x, DropDenied)
+		s.drop(id, x, w.whyNotEntitled(s, x.Msg))
 		return
 	}
 	s.out.Send.Drop(id)
@@ -179,7 +193,7 @@ func (w *worker) sendStored(s lockedSession, d *store.Delivery) {
 	}
 	switch {
 	case !w.stillEntitled(s, d.Msg, d.Group):
-		s.deny(0, &x)
+		w.deny(s, 0, &x)
 		return
 	case d.QoS == 0:
 		s.sentStoredQoS0 = true

@@ -14,10 +14,10 @@ import (
 // The message path counts no recipients. To tell an operator who has got a message, this file lists the subscribers
 // just before it publishes the message, and subtracts those that have lost it at once.
 
-func (p forProgram) PublishAndCount(ctx context.Context, m Message, track bool) (reach snapshot.Reach, err error) {
+func (p forProgram) PublishAndCount(ctx context.Context, m Message, from snapshot.Origin) (reach snapshot.Reach, err error) {
 	b := p.b
-	t := tally{connected: map[string]bool{}}
-	err = b.publishPaced(ctx, m, track, func(p *packet.Publish) error {
+	t := tally{connected: map[string]bool{}, sender: from.Client}
+	err = b.publishPaced(ctx, m, from, func(p *packet.Publish) error {
 		reach.ID = store.TrackedID(p)
 		result := make(publishResult, 1)
 		receipt := &store.Receipt{Completer: result}
@@ -46,6 +46,7 @@ func (p forProgram) PublishAndCount(ctx context.Context, m Message, track bool) 
 
 // tally finds the recipients of one message.
 type tally struct {
+	sender    string
 	connected map[string]bool // by the client identifier of each recipient
 
 	mu   sync.Mutex // guards lost
@@ -55,13 +56,8 @@ type tally struct {
 // publish is worker.publishOwn, and notes the recipients.
 func (t *tally) publish(w *worker, p *packet.Publish, receipt *store.Receipt) {
 	m := &publication{outgoing: outgoing{msg: p}, copies: copies{kept: p}, matches: w.match(p.Topic()), completer: receipt}
-	if w.b.cluster == nil {
-		t.addSubscribers(w, m)
-	} else {
-		for _, r := range w.b.cluster.Recipients(p) {
-			t.connected[r.ClientID] = r.Connected
-		}
-	}
+	m.inbound.Sender = t.sender
+	t.addRecipients(w, m)
 	w.ownCounts().Received(p)
 	if w.wantsChecked(m.entry) {
 		w.emit(w.checkedEvent(nil, p, m.entry))
@@ -88,6 +84,17 @@ func (t *tally) noteLoss(e event.Event) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.lost = append(t.lost, e)
+}
+
+// addRecipients notes the recipients that are known before the message is distributed.
+func (t *tally) addRecipients(w *worker, m *publication) {
+	if w.b.cluster == nil {
+		t.addSubscribers(w, m)
+		return
+	}
+	for _, r := range w.b.cluster.Recipients(m.msg) {
+		t.connected[r.ClientID] = r.Connected
+	}
 }
 
 // addSubscribers notes the subscribers on a single broker, except for the members of shared subscriptions.

@@ -12,7 +12,8 @@ import (
 func (x *site) expectReach(what, name string, q packet.QoS, want snapshot.Reach) {
 	x.t.Helper()
 	x.settle()
-	got, err := privileged.Of(x.nodes[0].Broker).PublishAndCount(x.t.Context(), Message{Topic: name, Payload: []byte("on"), QoS: q}, false)
+	m := Message{Topic: name, Payload: []byte("on"), QoS: q}
+	got, err := privileged.Of(x.nodes[0].Broker).PublishAndCount(x.t.Context(), m, snapshot.Origin{})
 	if err != nil || got != want {
 		x.t.Errorf("%s: got %+v, %v, want %+v", what, got, err, want)
 	}

@@ -72,7 +72,7 @@ func (c *conn) authorizeResends(w *worker, s *session, done func()) error {
 // [MQTT-4.8.2-4].
 func (w *worker) withhold(s lockedSession, id uint16, x *qos.Slot) {
 	if x.QoS < 2 {
-		s.deny(id, x)
+		w.deny(s, id, x)
 		return
 	}
 	s.loseSlot(x, x.Msg, DropDenied)

@@ -58,6 +58,9 @@ func (w *worker) trackingOf(m *publication) *store.Tracking {
 		ID: stamp.ID, Topic: string(p.Topic()), Published: stamp.Millis, Sender: stamp.Publisher,
 		Correlation: bytes.Clone(view.Correlation), Retain: p.Retain(),
 	}
+	if rule := w.opts.messages.find(p); rule != nil {
+		head.Latest = rule.Latest
+	}
 	if m.from != nil && m.from.ver < packet.V5 {
 		head.PacketID = p.ID
 	}

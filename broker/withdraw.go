@@ -65,8 +65,7 @@ type withdrawal struct {
 	selection snapshot.Selection
 	base      uint64 // see positionBase
 
-	inspected int                        // stored messages that were selected
-	retained  map[string]*packet.Publish // the retained copies of selected messages, by topic
+	retained map[string]*packet.Publish // the retained copies of selected messages, by topic
 }
 
 // unretainAndRun deletes the retained copies first, if that is wanted. The client could otherwise get one after its
@@ -208,14 +207,10 @@ func (x *withdrawal) selects(w store.Waiting, read store.ReadMessage) bool {
 	if !x.selection.HasPosition(position) {
 		return false
 	}
-	var m *packet.Publish
-	if x.selection.Filter != "" || x.selection.Unretain || x.inspected < snapshot.MaxInspected {
-		m = read()
-	}
+	m := read()
 	if x.selection.Filter != "" && (m == nil || !x.selection.HasTopic(string(m.Topic()))) {
 		return false
 	}
-	x.inspected++
 	x.Messages = x.appendListed(x.Messages, position, m)
 	x.noteRetained(m)
 	return true

@@ -34,9 +34,31 @@ func (b *Broker) withdrawTracked(ctx context.Context, s outcome.Selection, dryRu
 	if !dryRun && len(retained) > 0 {
 		w.Retained, err = b.store.Unretain(ctx, retained)
 	}
-	ids := b.store.Ledger().Withdrawable(s)
-	if err != nil || len(ids) == 0 {
+	if err != nil {
 		return w, err
+	}
+	w.Untracked = b.store.Ledger().CountUntracked(s)
+	queued, err := b.withdrawFromQueues(ctx, b.store.Ledger().Withdrawable(s), dryRun)
+	w.Add(queued)
+	return w, err
+}
+
+// withdrawReplaced withdraws the messages that later ones have replaced. Their topics keep their retained messages.
+func (b *Broker) withdrawReplaced(ctx context.Context) error {
+	latest := b.store.Ledger().TakeLatest()
+	if len(latest) == 0 || !b.store.PublishesOutcomes() {
+		return nil
+	}
+	if err := b.store.SyncLedger(ctx); err != nil {
+		return err
+	}
+	_, err := b.withdrawFromQueues(ctx, b.store.Ledger().ReplacedBy(latest), false)
+	return err
+}
+
+func (b *Broker) withdrawFromQueues(ctx context.Context, ids []outcome.ID, dryRun bool) (w outcome.Withdrawal, _ error) {
+	if len(ids) == 0 {
+		return w, nil
 	}
 	direct := b.directRows(ids)
 	stored, err := b.store.WithdrawTracked(ctx, ids, dryRun)
@@ -61,8 +83,8 @@ func (b *Broker) retainedCopies(s outcome.Selection) (all []*packet.Publish) {
 		}
 	}
 	for cursor, more := b.store.Retained(filter), true; more; {
-		more = cursor.Next(retainedNodes, func(_ string, m *packet.Publish) bool {
-			if store.IsTracked(m) && (!isOne || store.TrackedID(m) == s.ID) {
+		more = cursor.Next(retainedNodes, func(name string, m *packet.Publish) bool {
+			if store.IsTracked(m) && s.HasTopic(name) && (!isOne || store.TrackedID(m) == s.ID) {
 				all = append(all, m)
 			}
 			return true

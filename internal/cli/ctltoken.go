@@ -30,14 +30,21 @@ func tokenCommand(p Process) *cobra.Command {
 			"Otherwise, add writes to a file, which a running broker reloads. Only token hashes are stored. list and remove also work on " +
 			"the stored tokens of a stopped broker.\n\n" +
 			"Roles: read is view only; operate can also disconnect clients, end sessions, remove retained messages and publish; admin " +
-			"has full access; provision manages the stored users selected by --users and --grants.",
+			"has full access; provision manages the stored users selected by --users and --grants.\n\n" +
+			"With --user, the token has no role. It can only publish, request, and list or withdraw outcomes, " +
+			"with that user's topic rights.",
 	}
 	role := "read"
+	user := ""
 	names := []string(nil)
 	grants := []string(nil)
 	add := tokenEdit(p, "add NAME", "Create a token and print it", 1, func(t tokenPlace, args []string) error {
 		r, err := api.ParseRole(role)
 		switch provisions := role == api.Provision.String(); {
+		case t.c.Flags().Changed("user") && (user == "" || t.c.Flags().Changed("role")):
+			return Usage("--user needs a name, and cannot be combined with --role", "the token has only that user's rights")
+		case user != "" && t.store == nil:
+			return withHint(errors.New("the token of a user can only be kept in the store"), "start the broker with identity.enabled")
 		case provisions && t.store == nil:
 			return withHint(errors.New("provision tokens can only be kept in the store"), "start the broker with identity.enabled")
 		case !provisions && err != nil:
@@ -47,7 +54,12 @@ func tokenCommand(p Process) *cobra.Command {
 		}
 		var x api.NewToken
 		if t.store != nil {
-			err = t.call("token-add", map[string]any{"name": args[0], "role": role, "users": names, "grants": grants}, &x)
+			params := map[string]any{"name": args[0], "role": role, "users": names, "grants": grants}
+			if user != "" {
+				delete(params, "role")
+				params["user"] = user
+			}
+			err = t.call("token-add", params, &x)
 		} else if x.Token, err = api.AddToken(t.file, args[0], r); errors.Is(err, fs.ErrNotExist) {
 			err = withHint(err, "start the broker once to create its data directory, or set the file with `http.tokens`")
 		}
@@ -61,6 +73,7 @@ func tokenCommand(p Process) *cobra.Command {
 	})
 	add.Example = "  myelin ctl token add grafana --role read >grafana.token"
 	add.Flags().Var(singleText(add, &role, "role"), "role", "`role`: read, operate, admin or provision")
+	add.Flags().Var(singleText(add, &user, "user"), "user", "stored `user` whose topic rights the token has, instead of a role")
 	add.Flags().StringSliceVar(&names, "users", nil, "`names` of the users that a provision token manages; * matches any text")
 	add.Flags().StringSliceVar(&grants, "grants", nil, "`roles` that a provision token may grant")
 	complete(add, "role", "read", "operate", "admin", "provision")
@@ -156,6 +169,9 @@ func listTokens(t tokenPlace, _ []string) error {
 	w := tabwriter.NewWriter(t.c.OutOrStdout(), 0, 8, 2, ' ', 0)
 	fmt.Fprintln(w, "NAME\tROLE")
 	for _, x := range t.listed {
+		if x.User != "" {
+			x.Role += " " + x.User
+		}
 		if len(x.Users) > 0 {
 			x.Role += " (users " + strings.Join(x.Users, ", ") + "; grants " + strings.Join(x.Grants, ", ") + ")"
 		}

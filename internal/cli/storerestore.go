@@ -11,6 +11,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
+	"github.com/myelin-mqtt/myelin/internal/server/part"
 )
 
 func storeRestoreCommand(p Process) *cobra.Command {
@@ -27,21 +28,34 @@ func storeRestoreCommand(p Process) *cobra.Command {
 		Args: OneArgument("the dump file", ""),
 	}
 	onData(c, p, func(dir string, args []string) error {
+		to := restoreTarget{dir, args[0], p.Parts}
 		if args[0] == "-" {
-			return restore(c.Context(), dir, stdin(c), c.OutOrStdout(), c.ErrOrStderr())
+			return to.restore(c.Context(), stdin(c), c.OutOrStdout(), c.ErrOrStderr())
 		}
 		dump, err := openInput(c.Context(), args[0])
 		if err != nil {
 			return err
 		}
-		err = restore(c.Context(), dir, background.Reader(c.Context(), dump), c.OutOrStdout(), c.ErrOrStderr())
+		err = to.restore(c.Context(), background.Reader(c.Context(), dump), c.OutOrStdout(), c.ErrOrStderr())
 		return errors.Join(err, dump.Close())
 	})
 	return c
 }
 
-func restore(ctx context.Context, dir string, dump io.Reader, out, notes io.Writer) error {
+// restoreTarget is the data directory that gets the dump of a file.
+type restoreTarget struct {
+	dir, file string
+	parts     []part.Part
+}
+
+func (to restoreTarget) restore(ctx context.Context, dump io.Reader, out, notes io.Writer) error {
+	dir := to.dir
 	n, err := disk.Restore(ctx, dir, dump)
+	for _, p := range to.parts {
+		if err == nil && n.Records > 0 && p.Restored != nil { // it may have brought back users and tokens
+			err = p.Restored(ctx, dir, to.file)
+		}
+	}
 	if err != nil {
 		return storeHint(fmt.Errorf("restore to %s: %w", dir, err), dir)
 	}

@@ -174,5 +174,8 @@ func (n *Node) Others() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(n.net.Roles())), func(name string) bool { return name == n.Name() })
 }
 
+// Reachable returns the names of the other nodes that can be reached now.
+func (n *Node) Reachable() []string { return n.net.Peers() }
+
 // Answered reports whether r holds actual figures from the node.
 func (r *Report) Answered() bool { return r.Position > 0 }

@@ -42,6 +42,8 @@ type Spec struct {
 	MaxAge time.Duration
 	// EachNode gives each node of a cluster a session and a worker of its own. Otherwise one node runs the forward.
 	EachNode bool
+	// IsBridge makes the forward a recipient of tracked messages.
+	IsBridge bool
 	// Holds is set for the history, whose worker deliberately leaves messages unacknowledged for a long time. Old
 	// messages are then no sign of trouble, and the broker never refuses a message because of this queue.
 	Holds bool

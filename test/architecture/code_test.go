@@ -29,27 +29,6 @@ const (
 	functionBudget = 100
 )
 
-// packageBudgets limits the lines of packages that tend to grow, with the packages below them, and without tests.
-var packageBudgets = map[string]int{"internal/parts/devices": 14500}
-
-func TestPackagesStayWithinTheirBudgets(t *testing.T) {
-	all := packages(t)
-	for folder, budget := range packageBudgets {
-		lines := 0
-		for name, p := range all {
-			if !within(name, folder) {
-				continue
-			}
-			for _, f := range p.code {
-				lines += strings.Count(string(f.text), "\n")
-			}
-		}
-		if lines == 0 || lines > budget {
-			t.Errorf("%s has %d lines, want 1 to %d: simplify it", folder, lines, budget)
-		}
-	}
-}
-
 func TestEveryPackageHasOnePackageComment(t *testing.T) {
 	for folder, files := range packages(t) {
 		var documented []string

@@ -88,6 +88,7 @@ func TestIdentityOperations(t *testing.T) {
 	}
 
 	aTokenProvisions(w)
+	aTokenOfAUserOnlySendsCommands(w)
 	must[api.EndedLogins](w, "end-logins", nil)
 	if got := must[users.Seen](w, "seen", params{"user": "my-tasmota"}); !got.At.IsZero() {
 		t.Errorf("a user that has never connected: %+v", got)
@@ -140,6 +141,27 @@ func aTokenProvisions(w *world) {
 	if !slices.Equal(got, []int{http.StatusOK, http.StatusOK, http.StatusForbidden}) {
 		w.T.Errorf("the token gets %v", got)
 	}
+}
+
+func aTokenOfAUserOnlySendsCommands(w *world) {
+	w.Refused(http.StatusNotFound, "token-add", params{"name": "app", "user": "app"})
+	must[params](w, "user-add", params{"user": "app", "kind": "other"})
+	w.Refused(http.StatusBadRequest, "token-add", params{"name": "app", "user": "app", "role": "admin"})
+	token := must[api.NewToken](w, "token-add", params{"name": "app", "user": "app"}).Token
+	allowed := []string{"publish", "request", "outcomes", "tracked", "withdraw-tracked"}
+	for _, o := range append(slices.Clone(w.Table), api.Operation{Name: "mqtt", Method: "POST", Path: "/mqtt", Need: api.Operate}) {
+		got, _ := w.send(token, o.Method, o.Path, "{}")
+		if (got == http.StatusForbidden) == (o.Need == api.Open || slices.Contains(allowed, o.Name)) {
+			w.T.Errorf("%s answers %d to the token of a user", o.Name, got)
+		}
+	}
+	must[params](w, "user-remove", params{"user": "app"})
+	must[params](w, "user-add", params{"user": "app", "kind": "other"})
+	if got, _ := w.send(token, "GET", "/outcomes", ""); got != http.StatusUnauthorized {
+		w.T.Errorf("the token of a removed user gets %d after the name was taken again", got)
+	}
+	must[params](w, "user-remove", params{"user": "app"})
+	must[params](w, "token-remove", params{"name": "app"})
 }
 
 // send sends a request with a token to the server's listener, and returns the status and the body of the answer.

@@ -3,6 +3,7 @@ package parts_test
 import (
 	"fmt"
 	"net/http"
+	"reflect"
 	"strings"
 
 	"github.com/myelin-mqtt/myelin/internal/server/api"
@@ -13,7 +14,7 @@ import (
 func checkWithdrawal(w *world, clientID, name string) {
 	t := w.T
 	for qos, want := range []api.Published{{Done: true}, {Done: true, Queued: 1}} {
-		if got := must[api.Published](w, "publish", params{"topic": name, "payload": "wrong\x1b", "qos": qos}); got != want {
+		if got := must[api.Published](w, "publish", params{"topic": name, "payload": "wrong\x1b", "qos": qos}); !reflect.DeepEqual(got, want) {
 			t.Errorf("publish with QoS %d: got %+v, want %+v", qos, got, want)
 		}
 	}

@@ -117,7 +117,8 @@ func TestActivityHasTheOutcomesOfCommands(t *testing.T) {
 		publish("set", "start", true)
 		s.ctl("withdraw-tracked", values{"id": wrong.ID})
 
-		const want = "[waiting] start, [waiting] 2.0, [outcome unknown] stop, [dropped: withdrawn] 1.9"
+		const states = "[waiting] start, [waiting] 2.0, [outcome unknown] stop, [dropped: withdrawn] 1.9"
+		want := strings.ReplaceAll(states, "] ", "] from $api/control socket: ")
 		textsOf := func(l devices.DeviceActivity) string {
 			var all []string
 			for _, e := range l.Items {

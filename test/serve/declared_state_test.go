@@ -115,19 +115,6 @@ func TestTheOnlyDeviceOfAClientIsUnavailable(t *testing.T) {
 	s.hasState("hub", "user:hub online")
 }
 
-func TestAvailabilityComesBeforeConnectivity(t *testing.T) {
-	t.Parallel()
-	s := startWithDevices(t, 1)
-	defer s.stop()
-	hub := s.declarer(0, "hub")
-	s.declare(hub, "1", "Pump", `"p": "binary_sensor", "dev_cla": "connectivity"`)
-	s.declare(hub, "2", "Tank", `"p": "sensor", "name": "Pressure"`)
-	s.send(hub, "devices/hub/Pump", "OFF", false)
-	s.hasState("Pump", "declared:hub/Pump offline")
-	s.send(hub, "devices/hub/Pump/status", "online", false)
-	s.hasState("Pump", "declared:hub/Pump online")
-}
-
 func TestValuesAfterALateWillShowThatAClientIsOnline(t *testing.T) {
 	t.Parallel()
 	s := startWithDevices(t, 1)
@@ -167,7 +154,7 @@ func TestAClientThatReportsValuesIsOnline(t *testing.T) {
 	s.hasState("hub", "user:hub online")
 }
 
-func TestConnectivityCountsBesideTheAvailabilityOfAGateway(t *testing.T) {
+func TestAConnectivityValueIsNoAvailability(t *testing.T) {
 	t.Parallel()
 	const shared = `, "avty_t": "devices/hub/status"`
 	s := startWithDevices(t, 1)
@@ -179,7 +166,7 @@ func TestConnectivityCountsBesideTheAvailabilityOfAGateway(t *testing.T) {
 	s.send(hub, "devices/hub/Tank", "1", false)
 	s.send(hub, "devices/hub/Pump", "OFF", false)
 	s.hasState("Tank", "declared:hub/Tank online")
-	s.hasState("Pump", "declared:hub/Pump offline")
+	s.hasState("Pump", "declared:hub/Pump online")
 }
 
 func TestACommandLeavesAValueWithItsDeclarer(t *testing.T) {

@@ -136,6 +136,7 @@ func (c *claim) levelsFor(s *session) []packet.QoS {
 func (m *model) account(events []event, listed, published []outcome.Outcome) {
 	m.elapse()
 	m.barDropped(listed)
+	m.allowReplacement()
 	m.noteStranded()
 	m.noteOverflows()
 	for _, c := range m.claims {

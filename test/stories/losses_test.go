@@ -116,6 +116,8 @@ func (m *model) justifies(c *claim, e event) bool {
 		return m.isSlow(c)
 	case broker.DropDiskFull:
 		return m.diskFull && atMostOnce && !c.retained
+	case broker.DropUnsubscribed:
+		return c.group == nil && c.session != nil && !c.session.wants(c.topic)
 	case broker.DropDenied:
 		if atMostOnce && slices.ContainsFunc(c.former, func(s *session) bool { return s.id == e.client }) {
 			return true // it is not handed on, and need not follow an UNSUBSCRIBE; see section 3.10.4

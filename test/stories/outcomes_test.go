@@ -19,7 +19,9 @@ import (
 // With the setting track, a rule tracks some topics. After each step, the model compares the broker's outcomes with
 // the claims, and with what the clients have received and answered.
 
-var trackedTopics = []string{"t/1", "u"}
+var trackedTopics = []string{"t/1", latestTopic}
+
+const latestTopic = "u"
 
 // rejection is the reason code of a client that rejects its messages.
 const rejection = packet.ImplementationSpecificError
@@ -33,6 +35,7 @@ type fates struct {
 	dropped  map[string]bool            // the reasons of all counted drops
 	final    map[rowKey]outcome.Outcome // the closed rows that were listed or published
 	heard    map[rowKey]bool            // they were published, or a restart may have hidden that
+	latest   *message                   // the last one on latestTopic
 	killed   bool
 	overrun  bool // the limit of a queue has cost the auditor outcomes
 	restarts bool // in this step
@@ -76,12 +79,34 @@ func labelOf(sender, correlation string, packetID int) string {
 func (m *model) track(l *link, r *request, number int) {
 	x := r.message
 	x.tracked = m.settings.has("track") && slices.Contains(trackedTopics, x.topic)
+	if x.topic == latestTopic {
+		m.fates.latest = x
+	}
 	switch {
 	case x.tracked && l.version == packet.V5:
 		x.correlation = fmt.Sprint("m", number)
 		m.fates.messages[x.correlation] = x
 	case x.tracked && x.qos > 0:
 		m.fates.messages[labelOf(l.id, "", int(r.id))] = x
+	}
+}
+
+// allowReplacement lets the broker drop the waiting messages on latestTopic, except the last.
+func (m *model) allowReplacement() {
+	for _, c := range m.claims {
+		isEarlier := c.tracked && c.topic == latestTopic && c.message != m.fates.latest
+		c.optional = c.optional || (m.settings.has("latest") && isEarlier && c.state == waiting)
+	}
+}
+
+// checkReplaced fails if a message was replaced for a client that has no outcome of another message on its topic.
+func (m *model) checkReplaced(o outcome.Outcome, listed []outcome.Outcome) {
+	isOther := func(x outcome.Outcome) bool {
+		return x.Topic == o.Topic && x.Client == o.Client && x.ID != o.ID && x.Reason != "replaced" && !x.Published.Before(o.Published)
+	}
+	isShared := slices.ContainsFunc(m.claims, func(c *claim) bool { return c.group != nil && c.topic == o.Topic }) // its row may move
+	if !m.settings.has("latest") || o.Topic != latestTopic || (!isShared && !slices.ContainsFunc(listed, isOther)) {
+		m.fail("replaced by nothing", "%+v", o)
 	}
 }
 
@@ -153,6 +178,9 @@ func (m *model) checkOutcomes(listed, published []outcome.Outcome) {
 		exists[key] = true
 		f.heard[key] = f.heard[key] || (f.restarts && o.State != "waiting")
 		isNew := m.noteFinal(o)
+		if isNew && o.Reason == "replaced" {
+			m.checkReplaced(o, listed)
+		}
 		if x := m.messageOf(o); x != nil {
 			rows[x] = append(rows[x], o)
 			if why := m.disproves(x, o, isNew); why != "" {
@@ -282,7 +310,7 @@ func (m *model) disprovesDrop(x *message, o outcome.Outcome, r *receipt, isNew b
 			return "but queued"
 		}
 	case o.Reason != "unknown" && o.Uncertain && m.shape == inCluster: // a message that has arrived is not counted
-	case !m.fates.dropped[o.Reason]:
+	case !m.fates.dropped[strings.Replace(o.Reason, "replaced", "withdrawn", 1)]:
 		return "but not counted"
 	}
 	return ""
@@ -351,6 +379,9 @@ func (g *generator) withTracking(s story) story {
 	s[0] += " track"
 	for range g.IntN(3) {
 		s = slices.Insert(s, 1+g.IntN(len(s)), pick(g, g.clients...)+" reject")
+	}
+	if len(s)%2 == 0 { // it draws no number, so that the later steps stay as they are
+		s[0] += " latest"
 	}
 	return s
 }

@@ -84,7 +84,7 @@ func (s *site) close() {
 func (s *site) options() broker.Options {
 	set := s.settings
 	o := broker.Options{
-		IO: "goroutine", Loops: 1, SysInterval: -1, MaxMemory: -1, MaxReconnects: -1, Authorizer: s.rules,
+		IO: "goroutine", Loops: 1, SysInterval: -1, MaxMemory: -1, MaxReconnects: -1, Authorizer: s.rules, AllowUnauthenticated: true,
 		Logger: slog.New(slog.DiscardHandler), MaxOutboundBytes: set.number("outbound"), Quotas: s.quotas.forBroker(),
 		Queue: broker.QueueOptions{
 			MaxMessages: set.number("queue"), MaxBytes: set.number("bytes"), QoS0: set.has("qos0"),
@@ -99,7 +99,9 @@ func (s *site) options() broker.Options {
 		o.Authorizer = &s.service
 	}
 	if set.has("track") {
-		privileged.OptionsOf(&o).Messages = messagerule.List{{Topics: trackedTopics, Track: true}}
+		privileged.OptionsOf(&o).Messages = messagerule.List{
+			{Topics: []string{latestTopic}, Track: true, Latest: set.has("latest")}, {Topics: trackedTopics, Track: true},
+		}
 	}
 	if s.scarce != nil {
 		o.MaxMemory = scarceMemory

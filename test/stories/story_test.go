@@ -17,6 +17,7 @@ import (
 //	set disk=128                                                         128 MiB of disk and 64 MiB of memory; see scarce_test.go
 //	set service                                                          the access rules answer late; see service_test.go
 //	set track                                                            a rule tracks the topics t/1 and u; see outcomes_test.go
+//	set track latest                                                     a message on u also replaces the waiting ones
 //	a connect v3 keep=3 clean window=1 node=2                            keep is the session expiry, window the Receive Maximum
 //	a connect will=t qos=1 retain delay=3
 //	a sub t qos=1 nolocal rap rh=1                                       rap is Retain As Published, rh Retain Handling
@@ -52,7 +53,7 @@ func (s story) String() string { return strings.Join(s, "\n") }
 type words []string
 
 var vocabulary = strings.Fields(`queue bytes rate policy qos0 shared outbound filter unobserved v3 keep clean window node will qos retain
-	delay nolocal rap rh amid expiry size properties times empty one late down disk service track`)
+	delay nolocal rap rh amid expiry size properties times empty one late down disk service track latest`)
 
 // operands is the number of words between each verb and its options.
 var operands = map[string]int{

@@ -203,7 +203,14 @@ type Token struct {
 	Role    string // of the API
 	Hash    [sha256.Size]byte
 	Scope   *Scope // nil unless it only provisions devices
+	Owner   *Owner // nil unless it has the topic rights of a user
 	Version uint64
+}
+
+// Owner is the user whose topic rights a token has. A later user of the same name has another ID.
+type Owner struct {
+	Name string
+	ID   uint64
 }
 
 // Scope limits which users a provisioning token may manage, and which roles it may grant.
@@ -226,9 +233,14 @@ func (s *Scope) Has(user string) bool {
 func TokenKey(name string) string { return Prefix + tokenKind + "/" + name }
 
 // Value encodes the token as ROLE:SHA256, or as ROLE:SHA256:USERS:GRANTS if it has a scope. USERS and GRANTS are
-// comma-separated. User patterns are percent-encoded, except for *.
+// comma-separated. User patterns are percent-encoded, except for *. With an owner, ROLE is followed by /ID/NAME, which
+// earlier releases refuse as an unknown role.
 func (x *Token) Value() []byte {
-	b := fmt.Appendf(nil, "%s:%x", x.Role, x.Hash)
+	role := x.Role
+	if x.Owner != nil {
+		role = fmt.Sprintf("%s/%d/%s", role, x.Owner.ID, url.QueryEscape(x.Owner.Name))
+	}
+	b := fmt.Appendf(nil, "%s:%x", role, x.Hash)
 	if s := x.Scope; s != nil {
 		users := make([]string, len(s.Users))
 		for i, pattern := range s.Users {
@@ -246,6 +258,15 @@ func parseToken(name string, r store.Record) (*Token, error) {
 		return nil, errFormat
 	}
 	x := &Token{Name: name, Role: f[0], Hash: [sha256.Size]byte(hash), Version: r.Version}
+	if role := strings.Split(x.Role, "/"); len(role) == 3 {
+		id, errID := strconv.ParseUint(role[1], 10, 64)
+		user, errName := url.QueryUnescape(role[2])
+		if errID != nil || errName != nil {
+			return nil, errFormat
+		}
+		x.Role = role[0]
+		x.Owner = &Owner{user, id}
+	}
 	if len(f) == 5 {
 		x.Scope = &Scope{strings.Split(f[2], ","), strings.Split(f[3], ",")}
 		for i, pattern := range x.Scope.Users {

@@ -14,8 +14,8 @@ import (
 // line is a repeat if it has the same client, network, message and reason as an earlier line. The reason comes from the
 // attributes "code", "why" and "quota" or, if they are missing, from the text of "err".
 //
-// Debug lines are never limited. Errors, audit lines and the messages Connected and Disconnected are not limited per
-// client.
+// Debug lines and the audit lines of authenticated callers are never limited. Errors, other audit lines and the
+// messages Connected and Disconnected are not limited per client.
 type Handler struct {
 	next    slog.Handler
 	about   subject // from the attributes of WithAttrs
@@ -61,7 +61,7 @@ func (h *Handler) Enabled(ctx context.Context, level slog.Level) bool {
 
 // Handle implements slog.Handler.
 func (h *Handler) Handle(ctx context.Context, r slog.Record) error {
-	if r.Level <= slog.LevelDebug {
+	if r.Level <= slog.LevelDebug || isAuthenticatedAudit(&r) {
 		return h.next.Handle(ctx, r)
 	}
 	var extra slog.Attr
@@ -85,6 +85,17 @@ func (h *Handler) Handle(ctx context.Context, r slog.Record) error {
 		r.AddAttrs(extra)
 	}
 	return h.next.Handle(ctx, r)
+}
+
+// isAuthenticatedAudit reports whether a line records what a known caller has done.
+func isAuthenticatedAudit(r *slog.Record) (is bool) {
+	if r.Message == auditMessage {
+		r.Attrs(func(a slog.Attr) bool {
+			is = a.Key == "who" && a.Value.String() != ""
+			return !is
+		})
+	}
+	return is
 }
 
 // WithAttrs implements slog.Handler.

@@ -350,3 +350,15 @@ func BenchmarkRefused(b *testing.B) {
 		Close(x.log)
 	}
 }
+
+func TestNoChangeOfAKnownCallerIsLeftOut(t *testing.T) {
+	var text strings.Builder
+	log, end := Wrap(slog.New(slog.NewTextHandler(&text, nil)))
+	defer end()
+	for range 2 * burst {
+		log.Info("audit", "who", "webapp", "address", "192.0.2.1:1")
+	}
+	if got := strings.Count(text.String(), "who=webapp"); got != 2*burst {
+		t.Errorf("got %d lines, want %d", got, 2*burst)
+	}
+}

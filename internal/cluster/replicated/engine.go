@@ -246,6 +246,11 @@ func (e *Engine) Publish(m *packet.Publish, _ []store.Target, from store.Inbound
 		}
 	}
 	r := record{kind: kindPublish, msg: m, id: from.ID, tracking: from.Tracking, isOutcome: from.Outcome && e.CanTrack()}
+	if e.writes(format16) {
+		r.sender = from.Sender
+	} else if r.tracking != nil {
+		r.tracking.Head.Latest = false
+	}
 	r.forbidden = e.forbidden(m, func(st *state) []*session { return st.toCheck(m) })
 	if h, ok := from.From.(*handle); ok {
 		r.epoch = h.epoch

@@ -24,7 +24,7 @@ const (
 	format13 = 13 // large records in parts, and the password hashes of EMQX
 	format14 = 14 // quotas, withdrawals, removed devices, and byte counts in presence messages
 	format15 = 15 // tracked messages, one copy for each subscription identifier, a retained margin, and a field for roles
-	format16 = 16 // a limit on the copies for one session
+	format16 = 16 // a limit on the copies for one session, senders from the API, and the changes of knowsCommands
 
 	// format is the newest format.
 	format = format16
@@ -174,6 +174,10 @@ func (st *state) tracksMessages() bool { return st.format >= format15 }
 
 // limitsCopies reports whether the last of a session's copies takes all remaining subscription identifiers.
 func (st *state) limitsCopies() bool { return st.format >= format16 }
+
+// knowsCommands reports whether bridges are recipients, sleepers are later subscribers, and clients have shares of the
+// ledger.
+func (st *state) knowsCommands() bool { return st.format >= format16 }
 
 // adaptToFormat changes a connection so that all nodes can read its record.
 func (e *Engine) adaptToFormat(c *store.Connection) {

@@ -1,6 +1,7 @@
 package replicated
 
 import (
+	"cmp"
 	"encoding/binary"
 	"hash/crc32"
 
@@ -167,6 +168,7 @@ type record struct {
 	forbidden  []uint64 // the numbers of sessions whose clients may not read the message, in order
 
 	tracking  *store.Tracking  // only its head and its limit are stored
+	sender    string           // see store.Inbound
 	isOutcome bool             // see store.Inbound
 	fate      outcome.Fate     // of a delivery; zero in an acknowledgement
 	row       *outcome.Key     // of a direct delivery
@@ -313,15 +315,22 @@ func (c *codec) deliveryRecord(r *record) {
 
 // publication writes or reads the optional fields after a published message.
 func (c *codec) publication(r *record) {
-	inFormat15 := r.isOutcome || r.tracking != nil
+	inFormat15 := r.isOutcome || r.tracking != nil || r.sender != ""
 	if c.more(len(r.forbidden) > 0 || inFormat15) {
 		list(c, &r.forbidden, number)
 	}
 	if c.more(inFormat15) {
 		c.flag(&r.isOutcome)
 	}
-	if c.more(r.tracking != nil) {
-		c.tracking(pointee(c, &r.tracking))
+	if c.more(r.tracking != nil || r.sender != "") {
+		t := cmp.Or(r.tracking, new(store.Tracking)) // without an ID, it only keeps the place before the sender
+		c.tracking(t)
+		if t.Head.ID != (outcome.ID{}) {
+			r.tracking = t
+		}
+	}
+	if c.more(r.sender != "") { // from format 16 on
+		c.text(&r.sender)
 	}
 }
 

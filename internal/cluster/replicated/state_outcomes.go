@@ -26,10 +26,16 @@ type outcomes struct {
 }
 
 func (st *state) newLedger() *outcome.Ledger {
-	return outcome.New(outcome.Options{IsRecipient: isRecipient, RetainedID: st.retainedIndex.RetainedID})
+	return outcome.New(outcome.Options{IsRecipient: st.isRecipient, RetainedID: st.retainedIndex.RetainedID, SkipsSleepers: true})
 }
 
-func isRecipient(clientID string) bool { return !ownclient.Is(clientID) }
+func (st *state) isRecipient(clientID string) bool {
+	if !ownclient.Is(clientID) {
+		return true
+	}
+	s := st.sessions[clientID]
+	return st.knowsCommands() && s != nil && s.isForward() && s.connection.Address == store.BridgeAddress
+}
 
 // copyOf returns the name of a queued message in the ledger.
 func (s *session) copyOf(m *message) outcome.Copy {
@@ -68,13 +74,15 @@ func (st *state) isTracked(m *message) bool {
 type rowsPlanned struct {
 	cost int64 // with the head
 	late int64 // the part of cost that is left to a broadcast
+	// hasLateCopies is set if the broadcast queues the message for a recipient.
+	hasLateCopies bool
 }
 
 // planRows returns the cost of a tracked message in the ledger.
 func (st *state) planRows(h *outcome.Head, found *matched) (plan rowsPlanned) {
 	var rows int64
 	for _, s := range found.subscribers {
-		if !isRecipient(s.clientID) {
+		if !st.isRecipient(s.clientID) {
 			continue
 		}
 		rows += outcome.RowCost(s.clientID)
@@ -85,6 +93,8 @@ func (st *state) planRows(h *outcome.Head, found *matched) (plan rowsPlanned) {
 	for _, s := range found.members {
 		rows += outcome.RowCost(s.clientID)
 	}
+	isLate := func(t target) bool { return t.awaitsBroadcast() && st.isRecipient(t.session.clientID) }
+	plan.hasLateCopies = slices.ContainsFunc(st.targets, isLate)
 	plan.cost = outcome.Cost(h, 1, 0) + rows // with the row that has no recipient
 	if rows > 0 && !found.noMember {
 		plan.cost -= outcome.RowCost("")
@@ -93,11 +103,17 @@ func (st *state) planRows(h *outcome.Head, found *matched) (plan rowsPlanned) {
 }
 
 // beginTracking adds a message to the ledger, with all rows that its broadcast does not open later.
-func (st *state) beginTracking(h *outcome.Head, m *message, found *matched, plan rowsPlanned) {
-	st.ledger.Begin(*h, plan.late > 0)
+func (st *state) beginTracking(t *store.Tracking, m *message, found *matched, plan rowsPlanned) {
+	h := &t.Head
+	st.ledger.Begin(*h, plan.late > 0 && (plan.hasLateCopies || !st.awaitsSleepers(m)))
+	if st.knowsCommands() {
+		for _, s := range slices.Concat(found.subscribers, found.members) {
+			st.ledger.LimitShare(h.ID, s.clientID, t.MaxSize)
+		}
+	}
 	st.promised += plan.late
-	for _, t := range st.targets {
-		st.openCopy(t.session, m)
+	for _, to := range st.targets {
+		st.openCopy(to.session, m)
 	}
 	for _, s := range found.unqueued {
 		switch {
@@ -123,15 +139,20 @@ func (st *state) openCopy(s *session, m *message) {
 
 // missOffline records that an absent client does not get a message, because it is not of a kind that is queued.
 func (st *state) missOffline(s *session, m *message) {
-	if st.isTracked(m) {
+	if st.isTracked(m) && !st.awaitsSleepers(m) {
 		st.work += rowWork
 		st.ledger.Miss(st.tracked[m.serial], s.clientID, outcome.Drop(outcome.Offline, false))
 	}
 }
 
+// awaitsSleepers reports whether the absent clients for which a message is not queued count as later subscribers.
+func (st *state) awaitsSleepers(m *message) bool {
+	return st.knowsCommands() && m.retain && !st.rules.NoRetain
+}
+
 // keepPromise notes that a broadcast has opened the row of s.
 func (st *state) keepPromise(s *session, m *message) {
-	if st.isTracked(m) && isRecipient(s.clientID) {
+	if st.isTracked(m) && st.isRecipient(s.clientID) {
 		st.promised -= outcome.RowCost(s.clientID)
 	}
 }
@@ -243,7 +264,7 @@ func (st *state) strayCopies() (count int) {
 				continue
 			}
 			exists[s.copyOf(m)] = true
-			if isRecipient(s.clientID) && st.lacksRow(s, m) {
+			if !ownclient.Is(s.clientID) && st.lacksRow(s, m) { // a bridge may have messages from format 15
 				count++
 			}
 		}

@@ -1,6 +1,7 @@
 package replicated
 
 import (
+	"cmp"
 	"slices"
 
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
@@ -46,11 +47,11 @@ func (st *state) publish(r *record, from *session, kind sess.Kind) error {
 		st.unsaved.session(from)
 	}
 	m := st.newMessage(p, st.now)
-	st.stamp(m, a.Publisher, r.tracking)
+	st.stamp(m, cmp.Or(a.Publisher, r.sender), r.tracking)
 	if found.tracked {
 		st.reference(m) // so that the state knows its ID, even if no queue takes it
 		defer st.unreference(m)
-		st.beginTracking(&r.tracking.Head, m, &found, plan)
+		st.beginTracking(r.tracking, m, &found, plan)
 	}
 	if found.shared {
 		m.forbid(r.forbidden)

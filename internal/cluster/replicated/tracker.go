@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"math"
+	"strings"
 
 	"github.com/myelin-mqtt/myelin/internal/core/event"
 	"github.com/myelin-mqtt/myelin/internal/core/outcome"
+	"github.com/myelin-mqtt/myelin/internal/core/ownclient"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -87,7 +89,8 @@ func (e *Engine) SettleDirect(id outcome.ID, clientID string, f outcome.Fate) {
 // proposeDirect writes a record about a direct delivery, unless that can have no row. A retained message may outlive
 // its head.
 func (e *Engine) proposeDirect(r record, row outcome.Key) {
-	if isRecipient(row.Client) && e.Ledger().Knows(row.ID) {
+	mayHaveRow := !ownclient.Is(row.Client) || (strings.HasPrefix(row.Client, store.ForwardPrefix) && row.Client != store.ForwardPrefix)
+	if mayHaveRow && e.Ledger().Knows(row.ID) {
 		r.row = &row
 		e.propose(r, nil, 0)
 	}

@@ -25,12 +25,13 @@ const (
 	DropWithdrawn
 	DropRejected
 	DropOutcomesFull
+	DropUnsubscribed
 	DropReasons
 )
 
 var dropNames = [DropReasons]string{"queue full", "slow consumer", "expired", "too large", "denied", "retained full",
 	"no member", "session ended", "refused", "unreadable", "slow subscriber", "disk full", "over quota", "overload", "hook",
-	"withdrawn", "rejected", "outcomes full"}
+	"withdrawn", "rejected", "outcomes full", "unsubscribed"}
 
 // CodeOf returns the MQTT reason code that best describes d.
 func CodeOf(d DropReason) packet.Reason {

@@ -23,6 +23,7 @@ type Rule struct {
 	Topics []string `key:"topics"`
 	Stamp  bool     `key:"stamp"`
 	Track  bool     `key:"track"`
+	Latest bool     `key:"latest"`                                 // it needs Track
 	Expire uint32   `key:"expire,seconds" range:"1s..4294967295s"` // 0: none
 }
 

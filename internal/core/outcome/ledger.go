@@ -23,13 +23,17 @@ import (
 type Ledger struct {
 	o Options
 
-	mu       sync.Mutex
-	messages []*message // by ID
-	rows     map[rowKey]*row
-	stored   map[Copy]*row
-	direct   map[uint64]map[*row]struct{} // by Copy.Session, unless that is 0
-	size     int64                        // see Usage
-	pinned   int64
+	mu        sync.Mutex
+	messages  []*message // by ID
+	rows      map[rowKey]*row
+	stored    map[Copy]*row
+	direct    map[uint64]map[*row]struct{} // by Copy.Session, unless that is 0
+	size      int64                        // see Usage
+	pinned    int64
+	waiting   map[string]int32      // the number of rows, by client
+	pinnedOn  map[topicKey]*message // the first of a list
+	replacing map[string]*message   // by topic; see TakeLatest
+	begins    uint64
 
 	// These lists follow the steps above.
 	begun, unconfirmedMessages []*message
@@ -49,6 +53,9 @@ type Options struct {
 	IsRecipient func(clientID string) bool
 	// RetainedID returns the ID of the retained message on a topic, or zero.
 	RetainedID func(topic string) ID
+	// SkipsSleepers means that the store itself decides whether an offline client gets a row for a retained message.
+	// Otherwise the ledger removes such a row, because the client is a later subscriber.
+	SkipsSleepers bool
 	// Volatile means that Save is never called.
 	Volatile bool
 }
@@ -66,15 +73,17 @@ func (c Copy) IsDirect() bool { return c.Position == 0 }
 
 type message struct {
 	Head
-	rows       []*row
-	counts     [states]int32 // as queries see them, including the pruned rows
-	pruned     [states]int32
-	lastPruned int64 // when the latest pruned row was closed
-	pins       int32 // rows that are not published yet
-	rowsFollow bool  // see Begin
-	confirmed  bool
-	changed    bool
-	gone       bool
+	rows           []*row
+	counts         [states]int32 // as queries see them, including the pruned rows
+	pruned         [states]int32
+	previous, next *message // in Ledger.pinnedOn
+	number         uint64   // in the order of Begin; 0 if it was loaded
+	lastPruned     int64    // when the latest pruned row was closed
+	pins           int32    // rows that are not published yet
+	rowsFollow     bool     // see Begin
+	confirmed      bool
+	changed        bool
+	gone           bool
 }
 
 type row struct {
@@ -106,7 +115,10 @@ const (
 
 // New returns an empty ledger.
 func New(o Options) *Ledger {
-	return &Ledger{o: o, rows: map[rowKey]*row{}, stored: map[Copy]*row{}, direct: map[uint64]map[*row]struct{}{}}
+	return &Ledger{
+		o: o, rows: map[rowKey]*row{}, stored: map[Copy]*row{}, direct: map[uint64]map[*row]struct{}{},
+		waiting: map[string]int32{}, pinnedOn: map[topicKey]*message{}, replacing: map[string]*message{},
+	}
 }
 
 // Begin adds a message. It is unmatched unless it gets a row before Close, or the caller promises rows for later.
@@ -118,6 +130,11 @@ func (l *Ledger) Begin(h Head, rowsFollow bool) {
 	}
 	m := l.insertMessage(h)
 	m.rowsFollow = rowsFollow
+	l.begins++
+	m.number = l.begins
+	if h.Latest {
+		l.markEarlier(m)
+	}
 	l.begun = append(l.begun, m)
 	l.touchMessage(m)
 }
@@ -239,8 +256,8 @@ func (l *Ledger) Close(now int64) {
 	for _, r := range l.decided {
 		switch {
 		case r.stage != open || len(r.copies) > 0:
-		case r.fate.State == Waiting: // its only copy has moved
-			r.of.counts[Waiting]--
+		case r.fate.State == Waiting, l.isSleeper(r): // its only copy has moved, or it may still get one
+			l.countWaiting(r, -1)
 			l.removeRow(r)
 			l.noteSpent(r.of)
 			l.begun = append(l.begun, r.of)
@@ -264,7 +281,7 @@ func (l *Ledger) Close(now int64) {
 }
 
 // Confirm reports that everything before the last call of Close is durable. The result says whether that has left new
-// outcomes to publish.
+// outcomes to publish, or messages to replace.
 func (l *Ledger) Confirm() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -278,7 +295,7 @@ func (l *Ledger) Confirm() bool {
 		l.show(r)
 		l.unpublished = append(l.unpublished, r)
 	}
-	return len(rows) > 0
+	return len(rows)+len(l.replacing) > 0
 }
 
 // The methods below need mu.
@@ -286,7 +303,7 @@ func (l *Ledger) Confirm() bool {
 // show makes the outcome of a closed row visible.
 func (l *Ledger) show(r *row) {
 	r.stage = unpublished
-	r.of.counts[Waiting]--
+	l.countWaiting(r, -1)
 	r.of.counts[r.fate.State]++
 }
 
@@ -294,10 +311,18 @@ func (l *Ledger) closeRow(r *row, now int64) {
 	if r.fate.State == Dropped && r.fate.Reason != Reason(event.DropExpired) && l.isRetained(r.of) {
 		r.fate.Uncertain = true
 	}
+	if r.fate.State == Dropped && r.fate.Reason == Reason(event.DropWithdrawn) && r.of.Replaced {
+		r.fate.Reason = Replaced
+	}
 	r.stage = unconfirmed
 	r.closed = max(now, r.of.Published) // another node's clock may be ahead
 	l.unconfirmedRows = append(l.unconfirmedRows, r)
 	l.touchRow(r)
+}
+
+// isSleeper reports whether the client of a row was offline, and gets the retained message when it subscribes again.
+func (l *Ledger) isSleeper(r *row) bool {
+	return r.fate == Drop(Offline, false) && l.isRetained(r.of) && !l.o.SkipsSleepers
 }
 
 func (l *Ledger) isRetained(m *message) bool { return m.Retain && l.o.RetainedID(m.Topic) == m.ID }
@@ -336,7 +361,7 @@ func (l *Ledger) openRow(m *message, client string, isMove bool) *row {
 	switch {
 	case r == nil && (isMove || m.isComplete()):
 		return l.insertRow(m, client)
-	case r == nil || r.stage != open || r.fate.isAnswer():
+	case r == nil || r.stage != open || r.fate.isAnswer() || r.fate.isUntracked():
 		return nil
 	}
 	return r
@@ -346,7 +371,7 @@ func (l *Ledger) openRow(m *message, client string, isMove bool) *row {
 func (l *Ledger) insertRow(m *message, client string) *row {
 	r := &row{of: m, client: client, index: int32(len(m.rows))}
 	m.rows = append(m.rows, r)
-	m.counts[Waiting]++
+	l.countWaiting(r, +1)
 	l.rows[rowKey{m, client}] = r
 	l.size += r.cost()
 	l.pin(r, +1)

@@ -278,11 +278,11 @@ func TestPagesListEachRowOnce(t *testing.T) {
 // The numbers are stored, so new states and reasons have to be added at the end.
 func TestStoredNumbers(t *testing.T) {
 	var names []string
-	for r := range Reason(18) {
+	for r := range Reason(19) {
 		names = append(names, r.String())
 	}
 	const want = "queue full,slow consumer,expired,too large,denied,retained full,no member,session ended,refused,unreadable," +
-		"slow subscriber,disk full,over quota,overload,hook,withdrawn,rejected,outcomes full"
+		"slow subscriber,disk full,over quota,overload,hook,withdrawn,rejected,outcomes full,unsubscribed"
 	if got := strings.Join(names, ","); got != want {
 		t.Errorf("got the reasons %s, want %s", got, want)
 	}

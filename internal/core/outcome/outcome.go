@@ -83,8 +83,12 @@ type Reason uint8
 
 // The reasons that only outcomes have.
 const (
+	// Untracked means that the message was queued, but its recipient has used up its share of the ledger.
+	Untracked Reason = 0xFB + iota
+	// Replaced means that the message was withdrawn in favour of a later one; see Head.Latest.
+	Replaced
 	// Offline means that the recipient was not connected, and the message is not of a kind that is queued for it.
-	Offline Reason = 0xFD + iota
+	Offline
 	// BrokerFailed means that the broker or node crashed during a delivery that bypassed the store.
 	BrokerFailed
 	// Unknown means that the message has left the store, and no reason was recorded.
@@ -94,6 +98,10 @@ const (
 // String returns the name that users see.
 func (r Reason) String() string {
 	switch r {
+	case Untracked:
+		return "untracked"
+	case Replaced:
+		return "replaced"
 	case Offline:
 		return "offline"
 	case BrokerFailed:
@@ -144,10 +152,12 @@ type Head struct {
 	ID          ID
 	Topic       string
 	Published   int64  // in Unix milliseconds
-	Sender      string // a client ID; empty for a message of the broker or its API
+	Sender      string // a client ID, or the name of a caller of the API; empty for the program itself
 	Correlation []byte
 	PacketID    uint16 // only from an MQTT 3.x sender, which has no correlation data
 	Retain      bool   // it was published with the RETAIN flag
+	Latest      bool   // it replaces the earlier messages of its topic that wait
+	Replaced    bool   // a later message has done so
 }
 
 // Key names a row of the ledger. Client is empty if the row has no recipient.
@@ -167,7 +177,7 @@ type Outcome struct {
 	ID                string    `json:"id" doc:"Identifies the message: 32 hexadecimal digits."`
 	Topic             string    `json:"topic" doc:"Topic of the message."`
 	Published         time.Time `json:"published" wide:"1" doc:"When the broker accepted the message."`
-	Sender            string    `json:"sender,omitempty" wide:"1" doc:"Client ID of the publisher. Omitted for a message from the API."`
+	Sender            string    `json:"sender,omitempty" wide:"1" doc:"Client ID of the publisher, or $api/ and the name of a caller of the API."`
 	Correlation       string    `json:"correlation,omitempty" wide:"1" doc:"Correlation data of the message, if it is UTF-8."`
 	CorrelationBase64 []byte    `json:"correlation_base64,omitempty" wide:"1" doc:"Correlation data in base64, if it is not UTF-8."`
 	PacketID          int       `json:"packet_id,omitempty" wide:"1" doc:"Packet ID with which an MQTT 3.1.1 client published the message."`

@@ -13,6 +13,13 @@ const messagesAtOnce = 1024
 type Selection struct {
 	ID     ID     // zero: any
 	Filter string // a topic filter; empty: any topic
+	// Topics has the only topics that may be selected, unless it is nil.
+	Topics map[string]bool
+}
+
+// HasTopic reports whether the selection allows a topic.
+func (s *Selection) HasTopic(name string) bool {
+	return (s.Filter == "" || topic.Match(s.Filter, name)) && (s.Topics == nil || s.Topics[name])
 }
 
 // Counts says how many recipients are in each state.
@@ -143,6 +150,35 @@ func (l *Ledger) Summaries(s Selection, before ID, limit int) (all []Summary) {
 	return all
 }
 
+// TopicsOf returns the topics of the selected messages.
+func (l *Ledger) TopicsOf(s Selection) map[string]bool {
+	topics := map[string]bool{}
+	l.each(s, func(m *message) bool {
+		topics[m.Topic] = true
+		return true
+	})
+	return topics
+}
+
+// Recipient is a row as queries see it.
+type Recipient struct {
+	Client string
+	Fate
+}
+
+// Recipients returns the rows of a message in no order, and the counts of those that have been pruned.
+func (l *Ledger) Recipients(id ID) (all []Recipient, pruned Counts) {
+	l.each(Selection{ID: id}, func(m *message) bool {
+		all = make([]Recipient, len(m.rows))
+		for i, r := range m.rows {
+			all[i] = Recipient{r.client, r.visibleFate()}
+		}
+		pruned.add(m.pruned)
+		return false
+	})
+	return all, pruned
+}
+
 // Withdrawable returns the selected messages that wait for a recipient.
 func (l *Ledger) Withdrawable(s Selection) (waiting []ID) {
 	l.each(s, func(m *message) bool {
@@ -206,6 +242,7 @@ type Withdrawal struct {
 	Uncertain int // the part of Count that may have been sent before a crash
 	Underway  int // the message was already on its way, and stays
 	Retained  int // retained copies, which are not rows
+	Untracked int // the message may still be queued, but the ledger does not know where
 }
 
 // Add adds the counts of another withdrawal.
@@ -214,6 +251,7 @@ func (w *Withdrawal) Add(other Withdrawal) {
 	w.Uncertain += other.Uncertain
 	w.Underway += other.Underway
 	w.Retained += other.Retained
+	w.Untracked += other.Untracked
 }
 
 // CountRow counts a row according to its stored copies. withdrawn says whether a copy was still queued, and whether it
@@ -244,7 +282,7 @@ func (w *Withdrawal) CountRow(r OpenRow, withdrawn func(Copy) (ok, possiblySent 
 // each calls f with the lock held for the selected messages, the newest first, until f returns false.
 func (l *Ledger) each(s Selection, f func(*message) bool) {
 	visit := func(m *message) bool {
-		isSelected := m.confirmed && (s.Filter == "" || topic.Match(s.Filter, m.Topic))
+		isSelected := m.confirmed && s.HasTopic(m.Topic)
 		return !isSelected || f(m)
 	}
 	l.mu.Lock()

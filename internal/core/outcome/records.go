@@ -13,7 +13,7 @@ import (
 // and a text is preceded by its length.
 //
 //	key               value
-//	ID 0x00           head: topic, time, sender, correlation data, packet ID, RETAIN flag; the time of the latest pruned
+//	ID 0x00           head: topic, time, sender, correlation data, packet ID, flags; the time of the latest pruned
 //	                  row, and the number of pruned rows in each state
 //	ID 0x01 client    row: stage, fate, time of closing; then each copy's session and position
 
@@ -150,7 +150,13 @@ func (h *Head) Append(b []byte) []byte {
 	b = appendText(b, h.Sender)
 	b = appendText(b, string(h.Correlation))
 	b = binary.AppendUvarint(b, uint64(h.PacketID))
-	return appendFlag(b, h.Retain)
+	var flags byte
+	for i, isSet := range [...]bool{h.Retain, h.Latest, h.Replaced} {
+		if isSet {
+			flags |= 1 << i
+		}
+	}
+	return append(b, flags)
 }
 
 // ParseHead decodes what Head.Append has written.
@@ -310,7 +316,10 @@ func (r *reader) head(id ID) Head {
 		h.Correlation = []byte(correlation)
 	}
 	h.PacketID = uint16(r.number())
-	h.Retain = r.byte() != 0
+	flags := r.byte()
+	for i, flag := range [...]*bool{&h.Retain, &h.Latest, &h.Replaced} {
+		*flag = flags&(1<<i) != 0
+	}
 	return h
 }
 

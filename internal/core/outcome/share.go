@@ -11,7 +11,8 @@ type Share struct {
 	Head
 	Counts Counts // of their rows
 	// Only is the outcome if they have one row, and nil if they have several. If they have none, and the message has a
-	// row without a recipient, that row stands in for theirs.
+	// row without a recipient, that row stands in for theirs. If it has only the rows of others, it is unmatched
+	// for them.
 	Only *Outcome
 }
 
@@ -32,7 +33,7 @@ func (l *Ledger) Shares(clients map[string]bool, from time.Time, before ID) iter
 	}
 }
 
-// shareBefore returns the share of the newest message before the given ID. It has no counts if the clients have no row.
+// shareBefore returns the share of the newest message before the given ID. It has no counts if that is unknown.
 func (l *Ledger) shareBefore(clients map[string]bool, before ID) (s Share, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -53,6 +54,10 @@ func (l *Ledger) shareBefore(clients map[string]bool, before ID) (s Share, ok bo
 	s.Counts.add(n)
 	if len(rows) == 1 {
 		s.Only = new(rows[0].outcome())
+	}
+	if len(rows) == 0 && m.isComplete() {
+		s.Counts.Unmatched = 1
+		s.Only = new(m.outcome("", Fate{State: Unmatched}, m.Published))
 	}
 	return s, true
 }

@@ -50,6 +50,11 @@ func (l *Ledger) pin(r *row, sign int32) {
 	l.pinned += int64(sign) * r.cost()
 	if isPinned := m.pins > 0; isPinned != wasPinned {
 		l.pinned += int64(sign) * m.cost()
+		if isPinned {
+			l.link(m)
+		} else {
+			l.unlink(m)
+		}
 	}
 }
 

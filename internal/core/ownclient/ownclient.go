@@ -56,3 +56,19 @@ func NewCtl() string { return probeid.WithCheck(ctlPrefix + rand.Text()[:ctlRand
 func isCtl(clientID string) bool {
 	return strings.HasPrefix(clientID, ctlPrefix) && probeid.HasCheck(clientID)
 }
+
+// IsRecipient reports whether a client of a single broker gets outcomes of tracked messages.
+func IsRecipient(clientID string, forwards *store.Forwards) bool {
+	return forwards.IsBridge(clientID) || (!Is(clientID) && forwards.MaxQueued(clientID) == 0)
+}
+
+// APIPrefix precedes the name of a caller of the API, as the sender of a message. No client may use it.
+const APIPrefix = "$api/"
+
+// WithoutAPI returns the sender of a message, or "" if that is a caller of the API.
+func WithoutAPI(sender string) string {
+	if strings.HasPrefix(sender, APIPrefix) {
+		return ""
+	}
+	return sender
+}

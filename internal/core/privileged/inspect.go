@@ -45,6 +45,11 @@ type Inspector interface {
 
 	// IsTracked reports whether the configuration tracks the messages of a topic.
 	IsTracked(topic string) bool
+	// VersionOf returns the protocol version with which a client is or was last connected, or 0. It may read from the
+	// disk.
+	VersionOf(clientID string) packet.Version
+	// CrowdingClients returns the clients whose messages are not tracked, because too many wait for them.
+	CrowdingClients() []string
 	// NeverConnected reports whether an operator has created the session of a user, and no client has used it yet. It
 	// may read from the disk.
 	NeverConnected(clientID string) bool

@@ -24,8 +24,12 @@ type Operator interface {
 	Unsubscribe(ctx context.Context, clientID, filter string) error
 
 	// PublishAndCount is like the public Publish, and counts the clients that get the message. It leaves out Myelin's
-	// own clients. If track is set, the message is tracked even without a rule.
-	PublishAndCount(ctx context.Context, m packet.Message, track bool) (reach snapshot.Reach, err error)
+	// own clients.
+	PublishAndCount(ctx context.Context, m packet.Message, from snapshot.Origin) (reach snapshot.Reach, err error)
+	// MayUse asks the access rules, and waits for their answer.
+	MayUse(ctx context.Context, use snapshot.Use) (bool, error)
+	// Subscribers returns the clients that would be recipients of a tracked message with QoS 1, in no order.
+	Subscribers(topic string) (clientIDs []string, err error)
 
 	// Outcomes returns the ledger, once it has the rows of all messages that were accepted before the call. It must not
 	// be changed or kept.

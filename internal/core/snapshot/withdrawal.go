@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/myelin-mqtt/myelin/internal/core/outcome"
+	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
@@ -30,9 +31,6 @@ func (s *Selection) HasTopic(name string) bool { return s.Filter == "" || topic.
 // MaxListed is how many messages a list of a Withdrawal holds at most.
 const MaxListed = 100
 
-// MaxInspected bounds how many messages a Withdrawal reads only to find their retained copies.
-const MaxInspected = 10_000
-
 // Withdrawal says what has become of the messages of a Selection.
 type Withdrawal struct {
 	Count     int
@@ -47,7 +45,6 @@ type Withdrawal struct {
 	UnderwayMessages []Waiting
 
 	// Retained has the topics on which a selected message is retained, or was until Selection.Unretain deleted it.
-	// Without that option, only the first MaxInspected stored messages are looked up.
 	Retained []string
 }
 
@@ -56,4 +53,20 @@ type Reach struct {
 	Sent   int        // connected clients
 	Queued int        // offline clients
 	ID     outcome.ID // zero unless the message is tracked
+}
+
+// Origin says for whom the program publishes a message.
+type Origin struct {
+	Client string // see ownclient.APIPrefix
+	User   string // empty unless the caller has the rights of a user
+	Track  bool   // the message is tracked even without a rule
+}
+
+// Use is a use of a topic by a caller of the API who has the rights of a user.
+type Use struct {
+	Client, User, Address string
+	Topic                 string
+	Read                  bool // otherwise it publishes
+	QoS                   packet.QoS
+	Retain                bool
 }

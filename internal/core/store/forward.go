@@ -73,6 +73,7 @@ type Forwards struct {
 	HistoryInTheWay atomic.Bool
 
 	historyExcept atomic.Pointer[[]string]
+	bridges       sync.Map // by client identifier
 
 	mu     sync.Mutex
 	limits atomic.Pointer[map[string]*forwardLimit]
@@ -85,6 +86,21 @@ type forwardLimit struct {
 
 // SetHistoryExcept sets the topic filters of the messages that the history leaves out.
 func (f *Forwards) SetHistoryExcept(filters []string) { f.historyExcept.Store(&filters) }
+
+// BridgeAddress is the Connection.Address of a bridge or a leaf.
+const BridgeAddress = "bridge"
+
+// SetBridge records whether a forward is a bridge or a leaf. Only those are recipients of tracked messages.
+func (f *Forwards) SetBridge(clientID string, isBridge bool) { f.bridges.Store(clientID, isBridge) }
+
+// IsBridge returns what SetBridge has recorded. f may be nil.
+func (f *Forwards) IsBridge(clientID string) bool {
+	if f.find(clientID) == nil {
+		return false
+	}
+	is, _ := f.bridges.Load(clientID)
+	return is == true
+}
 
 // HistoryOmits reports whether the history leaves out the messages of a topic. They need not reach its queue.
 func (f *Forwards) HistoryOmits(name string) bool {

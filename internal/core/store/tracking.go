@@ -74,8 +74,11 @@ func (t *Tracking) Fits(l *outcome.Ledger, to []Target, nameOf func(Session) str
 }
 
 // Begin adds the message to a single broker's ledger, with all rows except those of its targets.
-func (t *Tracking) Begin(l *outcome.Ledger) {
+func (t *Tracking) Begin(l *outcome.Ledger, to []Target, nameOf func(Session) string) {
 	l.Begin(t.Head, false)
+	for i := range to {
+		l.LimitShare(t.Head.ID, nameOf(to[i].To), t.MaxSize)
+	}
 	for _, clientID := range t.Direct {
 		l.Add(t.Head.ID, clientID, outcome.Copy{})
 	}

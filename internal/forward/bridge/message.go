@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/core/outcome"
 	"github.com/myelin-mqtt/myelin/internal/forward"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/topic"
@@ -197,6 +198,7 @@ func (f *flow) setAside(t *transfer, why error) {
 
 func (f *flow) drop(t *transfer, why Reason) {
 	t.done = true
+	t.isRefused = f.direction == Out && t.stamp.ID != outcome.ID{} && !t.isQoS2Resend()
 	f.count(func(s *FlowStatus) { s.Dropped[why]++ })
 	if f.direction == Out {
 		f.link.q.TraceDrop(string(t.Topic()), t.Payload(), why.String())

@@ -258,6 +258,11 @@ func (p *peer) ack(t packet.Type, id uint16) {
 	p.unsent = packet.AppendAck(p.unsent, t, p.version, id, packet.Success)
 }
 
+// refuse is like ack, with an error code.
+func (p *peer) refuse(t packet.Type, id uint16) {
+	p.unsent = packet.AppendAck(p.unsent, t, p.version, id, packet.ImplementationSpecificError)
+}
+
 // keepAlive sends a PINGREQ when it is due. It returns an error if the broker is silent or does not read.
 func (p *peer) keepAlive() error {
 	if p.active.Swap(false) {

@@ -32,8 +32,8 @@ const (
 	// alertLifetime is how long Alertmanager keeps an alert firing unless it is sent again. The limit makes the alert
 	// end if the monitor disappears.
 	alertLifetime = 5 * time.Minute
-	// hazardLifetime is the least time for which a hazard fires. By default, Alertmanager notifies of a group only every
-	// five minutes, and never tells of an alert that has begun and ended in between.
+	// hazardLifetime is the least time for which a hazard fires. By default, Alertmanager notifies of a group only
+	// every five minutes, and never tells of an alert that has begun and ended in between.
 	hazardLifetime = 6 * time.Minute
 	// repeatEnded is how long a resolved alert keeps being sent, in case the server was unavailable.
 	repeatEnded = 15 * time.Minute

@@ -534,7 +534,8 @@ func (s *story) checkCount(m *Message, text string) {
 			warm++
 		}
 	}
-	if warm > 1 && !slices.ContainsFunc(m.open, spell.View.IsRecovering) && !strings.Contains(text, fmt.Sprintf("(and %d more device", warm-1)) && !strings.Contains(text, " more devices have") {
+	isCounted := strings.Contains(text, fmt.Sprintf("(and %d more device", warm-1)) || strings.Contains(text, " more devices have")
+	if warm > 1 && !isCounted && !slices.ContainsFunc(m.open, spell.View.IsRecovering) {
 		s.t.Errorf("%d devices are warm, and the phone reads:\n%s", warm, text)
 	}
 }

@@ -27,7 +27,7 @@ func TestAMatchIsReadable(t *testing.T) {
 
 		"Soil moisture has not been updated for an hour": {Evidence: Evidence{Name: "soil_moisture", Silent: "an hour"}},
 
-		"Leak detected":    {Topic: zigbee, Field: "water_leak", Evidence: Evidence{Name: "water_leak", State: "true", Hazard: reading.Leak}},
+		"Leak detected":    {Field: "water_leak", Evidence: Evidence{Name: "water_leak", State: "true", Hazard: reading.Leak}},
 		RuleChanged:        {Words: RuleChanged, Until: time.Now()},
 		"a value has come": {Words: "a value has come", Until: time.Now()},
 	} {

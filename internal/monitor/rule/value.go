@@ -313,7 +313,8 @@ func (r *Rule) endIfAccepted(d *entry, rule *settings, now time.Time) {
 	case d.Bad == "" || verdict == bad:
 		return
 	case verdict >= good && rule.hasLimit():
-		r.endWell(d, probe.WithinNewLimit, probe.Evidence{Name: d.label(), State: r.describe(d, d.Bad), Detail: ", within the new limit"}, now)
+		accepted := probe.Evidence{Name: d.label(), State: r.describe(d, d.Bad), Detail: ", within the new limit"}
+		r.endWell(d, probe.WithinNewLimit, accepted, now)
 	default: // the rule looks for something else now, which says nothing about the value
 		r.endMatch(d, probe.NotSelected, probe.RuleChanged, now)
 	}

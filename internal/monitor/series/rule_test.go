@@ -15,7 +15,9 @@ func TestRunsOfARuleAreCounted(t *testing.T) {
 	defer s.Close() //nolint:errcheck // its folder goes
 	day := time.Date(2026, 12, 20, 0, 0, 0, 0, time.UTC)
 	match := map[string]float64{"devices_matching": 2}
-	runs := []probe.Result{{Blind: true}, {Values: match, Recovering: true}, {Values: match}, {Values: match}, {Values: match, Excluded: Maintenance}}
+	runs := []probe.Result{
+		{Blind: true}, {Values: match, Recovering: true}, {Values: match}, {Values: match}, {Values: match, Excluded: Maintenance},
+	}
 	for i := range runs {
 		runs[i].Probe = "warm"
 		runs[i].Kind = probe.KindValue

@@ -30,7 +30,7 @@ func (a *API) Extend(o *api.Options) {
 		o.Ready = n.Ready
 		o.Backup = n.Backup
 		o.Nodes = &api.Nodes{
-			Name: n.Name(), Others: n.Others, Call: n.Monitor.Call,
+			Name: n.Name(), Others: n.Others, Reachable: n.Reachable, Call: n.Monitor.Call,
 			Answer: func(f func(context.Context, string, []byte, io.Writer) error) { n.Monitor.Answer(f) },
 		}
 		o.Introduce = append(o.Introduce, func(_ context.Context, v *api.Visitor) { v.Cluster = true })

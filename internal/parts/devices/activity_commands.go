@@ -9,6 +9,7 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/core/privileged"
 	"github.com/myelin-mqtt/myelin/internal/parts/devices/activity"
+	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
 // commandFilters returns the topic filters on which a device takes commands. These are its subscriptions, and the
@@ -61,4 +62,19 @@ func findLedger(ctx context.Context, b *broker.Broker, c *activity.Commands) (in
 	}
 	c.Ledger = ledger
 	return ""
+}
+
+// clientsOfDevice implements api.Hooks.ClientsOfDevice. A gateway takes the commands of the devices behind it.
+func (a *API) clientsOfDevice(ctx context.Context, s *api.Server, name string) (clientIDs []string, isKnown bool) {
+	r, e, err := a.find(ctx, s, name)
+	if err != nil {
+		return nil, false
+	}
+	x := r.subject(e)
+	if x.gateway != nil {
+		x = x.gateway
+	} else if e.details != nil && e.details.gatewayClient != 0 {
+		x = r.subject(&r.all[e.details.gatewayClient-1])
+	}
+	return slices.Sorted(maps.Keys(x.clients)), true
 }

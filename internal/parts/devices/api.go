@@ -74,6 +74,7 @@ func (a *API) Extend(o *api.Options) {
 		o.Operations = append(o.Operations, x.With(api.Standalone))
 	}
 	o.Findings = a.findings
+	o.ClientsOfDevice = a.clientsOfDevice
 	o.Routes = append(o.Routes, a.routeForNodes, a.records.RouteForNodes)
 	o.OnClose = append(o.OnClose, a.close)
 }

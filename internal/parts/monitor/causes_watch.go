@@ -13,12 +13,14 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/forward"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 )
 
 const (
 	lossKind      = "loss" // of the probes
 	causesKey     = "losses/causes"
 	retainedPlace = "retained messages" // no forward can have this name
+	outcomesPlace = "tracked outcomes"  // nor this one
 )
 
 // causeWatch keeps the causeReports in one record of the catalog, as lossWatch does for sessions.
@@ -86,6 +88,20 @@ func (w *causeWatch) retainedLosses(isNearlyFull bool) forward.Losses {
 		loss(broker.DropTooLarge, true, "they are too large to store", "the broker's log names a topic; raise limits.memory"),
 		loss(broker.DropDiskFull, true, "the disk is full", "free some space on the disk of the data directory"),
 	}}
+}
+
+// outcomeLosses describes the ledger like a forward. crowding has the clients whose messages are not tracked.
+func outcomeLosses(crowding []string) forward.Losses {
+	loss := forward.Loss{Reason: "untracked", Over: len(crowding) == 0}
+	if !loss.Over {
+		loss.At = time.Now()
+		loss.Cause = fault.Fault{
+			What: "outcomes are not recorded for " + probe.List(crowding, probe.MaxListed, fault.Quote) +
+				", because too many messages wait",
+			Hint: "remove a forgotten session with `myelin ctl client remove`, or raise outcomes.max_size",
+		}
+	}
+	return forward.Losses{Forward: outcomesPlace, All: []forward.Loss{loss}}
 }
 
 // run updates the reports from the places until ctx ends. It calls refresh whenever the probes have changed.

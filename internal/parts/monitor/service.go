@@ -172,7 +172,7 @@ func (s *service) watchCauses(ctx context.Context) {
 		if s.forwards != nil {
 			places = s.forwards.Losses()
 		}
-		return append(places, s.causes.retainedLosses(b.NearlyFullOfRetained()))
+		return append(places, s.causes.retainedLosses(b.NearlyFullOfRetained()), outcomeLosses(b.CrowdingClients()))
 	}, s.runner.refresh)
 }
 

@@ -34,7 +34,7 @@ func (a *API) downloaded(ctx context.Context, who api.Sender, file string) error
 	if a.Accounts == nil {
 		return nil
 	}
-	return a.Accounts.Downloaded(ctx, ActorOf(who), file)
+	return a.Accounts.NoteBackup(ctx, ActorOf(who), file, "downloaded")
 }
 
 // audit returns a page of the audit trail. Changes that were stored together, as one version, always appear on the same

@@ -16,7 +16,8 @@ import (
 // describeToken returns a stored token without its secret.
 func describeToken(t *identity.Token) api.ListedToken {
 	scope := cmp.Or(t.Scope, new(identity.Scope))
-	return api.ListedToken{Name: t.Name, Role: t.Role, Stored: true, Users: scope.Users, Grants: scope.Grants}
+	owner := cmp.Or(t.Owner, new(identity.Owner))
+	return api.ListedToken{Name: t.Name, Role: t.Role, Stored: true, Users: scope.Users, Grants: scope.Grants, User: owner.Name}
 }
 
 func listTokens(_ context.Context, e editor, _ *api.None) (page api.Page[api.ListedToken], _ error) {
@@ -33,7 +34,8 @@ func listTokens(_ context.Context, e editor, _ *api.None) (page api.Page[api.Lis
 
 type addTokenIn struct {
 	Name   string   `json:"name" use:"argreq" doc:"Name of the token."`
-	Role   string   `json:"role,omitempty" def:"read" enum:"read,operate,admin,provision" doc:"What the token may do."`
+	Role   string   `json:"role,omitempty" doc:"What the token may do: read, operate, admin or provision. Default: read."`
+	User   string   `json:"user,omitempty" doc:"Instead of a role: a stored user. The token can only send commands, with this user's topic rights."`
 	Users  []string `json:"users,omitempty" doc:"For the provision role: the users that the token manages. * matches any text."`
 	Grants []string `json:"grants,omitempty" doc:"For the provision role: the roles that the token may grant. It cannot manage users with other roles."`
 }
@@ -42,6 +44,17 @@ func addToken(ctx context.Context, e editor, in *addTokenIn) (api.NewToken, erro
 	if err := e.notInTokenFile(in.Name); err != nil {
 		return api.NewToken{}, err
 	}
+	switch _, err := api.ParseRole(in.Role); {
+	case in.User != "" && in.Role != "":
+		return api.NewToken{}, api.BadRequest("role: a token with a user has only that user's rights", "leave the role out")
+	case in.User != "":
+		in.Role = api.User.String()
+	case in.Role == "":
+		in.Role = api.Read.String()
+	case err != nil && in.Role != api.Provision.String():
+		return api.NewToken{}, api.BadRequest(fmt.Sprintf("role: %.100q is not allowed", in.Role),
+			"use one of read, operate, admin, provision")
+	}
 	var scope *identity.Scope
 	if in.Role == api.Provision.String() {
 		scope = &identity.Scope{Users: in.Users, Grants: in.Grants}
@@ -49,7 +62,7 @@ func addToken(ctx context.Context, e editor, in *addTokenIn) (api.NewToken, erro
 		return api.NewToken{}, api.BadRequest("users and grants do not limit the role "+in.Role, "use the role provision")
 	}
 	secret := api.NewSecret()
-	return api.NewToken{Token: secret}, e.AddToken(ctx, e.by, in.Name, in.Role, secret, scope)
+	return api.NewToken{Token: secret}, e.AddToken(ctx, e.by, in.Name, in.Role, secret, scope, in.User)
 }
 
 type tokenIn struct {
@@ -83,6 +96,10 @@ func (a *API) storedToken(hash [sha256.Size]byte) (api.Sender, bool) {
 	for t := range a.Accounts.Table().Tokens() {
 		if t.Hash != hash {
 			continue
+		}
+		if t.Owner != nil {
+			u := a.Accounts.Table().User(t.Owner.Name)
+			return api.Sender{Name: t.Name, Role: api.User, User: t.Owner.Name}, u != nil && u.ID == t.Owner.ID && !u.Disabled
 		}
 		if t.Scope != nil {
 			return api.Sender{Name: t.Name, Role: api.Provision, Scope: t.Scope}, true

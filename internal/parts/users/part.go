@@ -19,7 +19,7 @@ func Part() part.Part {
 			First: first, Authenticates: true,
 		},
 		Check: check, CheckChange: checkChange, New: newService, Operations: new(API).Extend,
-		Tokens: storedTokens, RemoveToken: removeStoredToken,
+		Tokens: storedTokens, RemoveToken: removeStoredToken, Restored: noteRestore,
 	}
 }
 

@@ -41,17 +41,27 @@ func storedTokens(ctx context.Context, dir string) (all []api.ListedToken, err e
 	return all, errors.Join(err, v.Damage())
 }
 
-// removeStoredToken removes an API token from the data directory of a stopped broker, and adds an audit entry.
-func removeStoredToken(ctx context.Context, dir, name string) error {
-	err := disk.EditCatalog(ctx, dir, func(c store.Catalog) error {
+// editStopped passes the accounts of a stopped broker to edit.
+func editStopped(ctx context.Context, dir string, edit func(*accounts.Service, accounts.Actor) error) error {
+	return disk.EditCatalog(ctx, dir, func(c store.Catalog) error {
 		s, err := accounts.Open(c, accounts.Options{
 			Table: identity.NewTable(), Rules: acl.NewAuthorizer(nil), Logger: slog.New(slog.DiscardHandler),
 		})
 		if err != nil {
 			return err
 		}
-		return s.RemoveToken(ctx, accounts.Actor{Name: "command line"}, name)
+		return edit(s, accounts.Actor{Name: "command line"})
 	})
+}
+
+// noteRestore implements part.Part.Restored.
+func noteRestore(ctx context.Context, dir, dump string) error {
+	return editStopped(ctx, dir, func(s *accounts.Service, by accounts.Actor) error { return s.NoteBackup(ctx, by, dump, "restored") })
+}
+
+// removeStoredToken removes an API token from the data directory of a stopped broker, and adds an audit entry.
+func removeStoredToken(ctx context.Context, dir, name string) error {
+	err := editStopped(ctx, dir, func(s *accounts.Service, by accounts.Actor) error { return s.RemoveToken(ctx, by, name) })
 	if errors.Is(err, disk.ErrInCluster) {
 		return fault.New(fmt.Sprintf("the token %q stays valid: it belongs to a cluster, and this node is stopped", name),
 			"remove it on a running node; a majority of the nodes must be running")

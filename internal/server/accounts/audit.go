@@ -84,15 +84,18 @@ func describeUser(u *identity.User) string {
 }
 
 func describeToken(x *identity.Token) string {
+	if x.Owner != nil {
+		return "rights of the user " + x.Owner.Name
+	}
 	if x.Scope == nil {
 		return "role " + x.Role
 	}
 	return fmt.Sprintf("role %s, users %v, grants %v", x.Role, x.Scope.Users, x.Scope.Grants)
 }
 
-// Downloaded adds the download of a backup to the audit trail, even while the disk is full.
-func (s *Service) Downloaded(ctx context.Context, by Actor, file string) error {
-	describe := func() Change { return Change{Of: "backup", Name: file, After: "downloaded"} }
+// NoteBackup adds the download or the restore of a backup to the audit trail, even while the disk is full.
+func (s *Service) NoteBackup(ctx context.Context, by Actor, file, what string) error {
+	describe := func() Change { return Change{Of: "backup", Name: file, After: what} }
 	entry, err := json.Marshal(newEntry(time.Now(), by, []step{{describe: describe}}))
 	if err == nil {
 		_, err = s.catalog.Change(ctx, store.Change{Audit: entry, Revokes: true})

@@ -60,7 +60,7 @@ func TestNoNameWidensARule(t *testing.T) {
 func TestAScopeTakesAnyName(t *testing.T) {
 	k := open(t, "")
 	scope := &identity.Scope{Users: []string{"a4:cf:*", "hub/*", "[ab]?", "5%2A"}, Grants: []string{"other"}}
-	k.must(k.AddToken(t.Context(), Actor{}, "shop", "provision", "secret", scope))
+	k.must(k.AddToken(t.Context(), Actor{}, "shop", "provision", "secret", scope, ""))
 	stored := k.Table().Token("shop").Scope
 	for name, want := range map[string]bool{
 		"a4:cf:12": true, "hub/a/b": true, "[ab]?": true, "5%2A": true, "a4:cd:12": false, "ax": false, "5x": false, "x/hub/a": false,

@@ -11,8 +11,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// AddToken stores an API token with the given API role and secret. scope may be nil.
-func (s *Service) AddToken(ctx context.Context, by Actor, name, role, secret string, scope *identity.Scope) error {
+// AddToken stores an API token with the given API role and secret. scope may be nil, and user may be empty.
+func (s *Service) AddToken(ctx context.Context, by Actor, name, role, secret string, scope *identity.Scope, user string) error {
 	x := identity.Token{Name: name, Role: role, Hash: sha256.Sum256([]byte(secret))}
 	if scope != nil {
 		x.Scope = &identity.Scope{Users: names(scope.Users), Grants: names(scope.Grants)}
@@ -23,6 +23,11 @@ func (s *Service) AddToken(ctx context.Context, by Actor, name, role, secret str
 		}
 		if err := d.checkScope(x.Scope); err != nil {
 			return err
+		}
+		if u := s.o.Table.User(user); u != nil {
+			x.Owner = &identity.Owner{Name: u.Name, ID: u.ID}
+		} else if user != "" {
+			return refuse(ErrNotFound, "`myelin ctl user list` lists them", "there is no stored user %s", fault.Quote(user))
 		}
 		d.steps = append(d.steps, step{store.Edit{Key: identity.TokenKey(name), Value: x.Value()}, func() Change {
 			return Change{Of: "token", Name: name, After: describeToken(&x)}

@@ -48,8 +48,7 @@ func TestTrouble(t *testing.T) {
 	w := apitest.New(t)
 	w.Connect("fine", "a")
 	for range api.FewBreaks + 1 {
-		w.ConnectWith(mqtt.Options{ClientID: "breaks", NoReconnect: true})
-		apitest.Must[api.Done](w, "disconnect", map[string]any{"client_id": "breaks"})
+		w.ConnectWith(mqtt.Options{ClientID: "breaks", NoReconnect: true}).Close()
 		apitest.Eventually(t, func() bool { i, _ := w.Broker.Session("breaks"); return !i.Connected })
 	}
 	if err := w.Connect("slow", "q").Disconnect(t.Context()); err != nil {

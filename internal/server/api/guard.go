@@ -22,20 +22,28 @@ const (
 	Operate               // change clients, sessions and messages
 	Admin                 // change the broker
 	Provision             // manage some of the stored users, and nothing else; Admin includes it
+	User                  // send commands with the topic rights of a stored user, and nothing else
+
+	// orUser is added to the role that a handler needs, if the role User suffices too.
+	orUser Role = 1 << 7
 )
 
-var roleNames = [...]string{"open", "read", "operate", "admin", "provision"}
+var roleNames = [...]string{"open", "read", "operate", "admin", "provision", "user"}
 
 // String returns the name in files and flags.
-func (r Role) String() string { return roleNames[min(r, Provision)] }
+func (r Role) String() string { return roleNames[min(r&^orUser, User)] }
 
 // includes reports whether r has all the permissions of other.
 func (r Role) includes(other Role) bool {
-	return r == other || r == Admin || (r != Provision && r > other)
+	if r == User {
+		return other&orUser != 0
+	}
+	other &^= orUser
+	return r == other || r == Admin || (r < Admin && r > other)
 }
 
-// ParseRole parses "read", "operate" or "admin". It does not accept the role Provision, which is only for tokens with a
-// scope.
+// ParseRole parses "read", "operate" or "admin". It does not accept the roles Provision and User, which only stored
+// tokens can have.
 func ParseRole(s string) (Role, error) {
 	if i := slices.Index(roleNames[1:Provision], s); i >= 0 {
 		return Role(i + 1), nil
@@ -50,6 +58,7 @@ type Sender struct {
 	Address string          // empty at the control socket
 	origin  string          // the URL under which it reaches the page; empty at the control socket
 	Scope   *identity.Scope // with the role Provision
+	User    string          // with the role User
 	// tokenHash identifies the sender's API token or, for a login, the token that created the login link. It may be
 	// empty.
 	tokenHash string
@@ -224,7 +233,7 @@ func permit(need Role, h http.Handler) http.Handler {
 		if who := SenderOf(r.Context()); !who.Role.includes(need) {
 			Refuse(w, Problem{
 				Status: http.StatusForbidden,
-				Detail: fmt.Sprintf("the token %s has the role %s, but %s is required", who.Name, who.Role, max(need, Read)),
+				Detail: fmt.Sprintf("the token %s has the role %s, but %s is required", who.Name, who.Role, max(need&^orUser, Read)),
 			})
 			return
 		}

@@ -51,6 +51,7 @@ const (
 	Tapping                      // it streams live traffic until the caller disconnects
 	Unlogged                     // it only reads, although its method is not GET
 	Strict                       // it refuses an empty parameter or the number 0, because leaving one out removes more
+	ForUsers                     // a token with the role User may call it too
 )
 
 // With returns the operation with further traits.

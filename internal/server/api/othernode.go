@@ -22,6 +22,8 @@ type Nodes struct {
 	Name string // of this node
 	// Others lists the names of all nodes except this one.
 	Others func() []string
+	// Reachable lists those of them that can be reached now.
+	Reachable func() []string
 	// Call sends a question to a node, and returns its answer.
 	Call func(ctx context.Context, node string, question []byte) io.ReadCloser
 	// Answer sets the function that answers the calls of other nodes.
@@ -36,6 +38,7 @@ type relayed struct {
 	Body         []byte
 	Who, Address string
 	Role         Role
+	User         string `json:",omitempty"`
 }
 
 type relayedHead struct {
@@ -113,7 +116,7 @@ func (s *Server) relay(node string, w http.ResponseWriter, r *http.Request, body
 	header.Del("Authorization")
 	header.Del(pageLogin)
 	header.Del("Cookie")
-	question, err := json.Marshal(relayed{r.Method, r.URL.RequestURI(), header, body, who.Name, r.RemoteAddr, who.Role})
+	question, err := json.Marshal(relayed{r.Method, r.URL.RequestURI(), header, body, who.Name, r.RemoteAddr, who.Role, who.User})
 	if err != nil {
 		return err
 	}
@@ -195,7 +198,8 @@ func (s *Server) serveNode(ctx context.Context, from string, question []byte, an
 	if err := json.Unmarshal(question, &f); err != nil {
 		return err
 	}
-	ctx = context.WithValue(context.WithValue(ctx, viaKey{}, from), callerKey{}, Sender{Name: f.Who, Role: f.Role})
+	who := Sender{Name: f.Who, Role: f.Role, User: f.User, Address: f.Address}
+	ctx = context.WithValue(context.WithValue(ctx, viaKey{}, from), callerKey{}, who)
 	r, err := http.NewRequestWithContext(ctx, f.Method, f.URL, bytes.NewReader(f.Body))
 	if err != nil {
 		return err

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/core/outcome"
 	"github.com/myelin-mqtt/myelin/internal/core/privileged"
@@ -41,7 +40,11 @@ func (in Tracked) ledger(ctx context.Context, s *Server) (*outcome.Ledger, outco
 		return nil, selection, err
 	}
 	ledger, err := privileged.Of(s.o.Broker).Outcomes(ctx)
-	if err == nil && in.ID != "" && len(ledger.Summaries(outcome.Selection{ID: selection.ID}, outcome.ID{}, 1)) == 0 {
+	if err == nil {
+		err = s.restrict(ctx, &selection, ledger)
+	}
+	byID := outcome.Selection{ID: selection.ID, Topics: selection.Topics}
+	if err == nil && in.ID != "" && len(ledger.Summaries(byID, outcome.ID{}, 1)) == 0 {
 		const hint = "outcomes are kept for outcomes.keep, within outcomes.max_size"
 		err = NotFound("there is no tracked message "+selection.ID.String(), hint)
 	}
@@ -130,7 +133,7 @@ type TrackedMessage struct {
 	ID        string    `json:"id"`
 	Topic     string    `json:"topic"`
 	Published time.Time `json:"published"`
-	Sender    string    `json:"sender,omitempty" wide:"1" doc:"Client ID of the publisher. Omitted for a message from the API."`
+	Sender    string    `json:"sender,omitempty" wide:"1" doc:"Client ID of the publisher, or $api/ and the name of a caller of the API."`
 	outcome.Counts
 }
 
@@ -167,6 +170,7 @@ type WithdrawnTracked struct {
 	Underway  int  `json:"underway" doc:"Recipients to which it was already on its way. It stays until they acknowledge it."`
 	Uncertain int  `json:"uncertain" doc:"How many of count may have received it already, without acknowledging it."`
 	Retained  int  `json:"retained" doc:"Retained copies that were deleted. Subscribers get no empty message."`
+	Untracked int  `json:"untracked,omitempty" doc:"Recipients that had used up their share of the outcomes. The message stays in their queues."`
 	DryRun    bool `json:"dry_run" doc:"Nothing was changed."`
 }
 
@@ -175,6 +179,9 @@ func withdrawTracked(ctx context.Context, s *Server, in *withdrawTrackedIn) (Wit
 		return WithdrawnTracked{}, BadRequest("id or filter is missing", "the filter # selects all tracked messages")
 	}
 	selection, err := in.selection()
+	if SenderOf(ctx).Role == User {
+		_, selection, err = in.ledger(ctx, s)
+	}
 	if err != nil {
 		return WithdrawnTracked{}, err
 	}
@@ -182,7 +189,9 @@ func withdrawTracked(ctx context.Context, s *Server, in *withdrawTrackedIn) (Wit
 	if err == nil && w == (outcome.Withdrawal{}) {
 		_, _, err = in.ledger(ctx, s) // the ID may be unknown
 	}
-	return WithdrawnTracked{Count: w.Count, Underway: w.Underway, Uncertain: w.Uncertain, Retained: w.Retained, DryRun: in.DryRun}, err
+	return WithdrawnTracked{
+		Count: w.Count, Underway: w.Underway, Uncertain: w.Uncertain, Retained: w.Retained, Untracked: w.Untracked, DryRun: in.DryRun,
+	}, err
 }
 
 // Text formats the result for a terminal.
@@ -208,25 +217,9 @@ func (w WithdrawnTracked) Text() string {
 	if w.Underway > 0 {
 		fmt.Fprintf(&text, "%s already on the way, and cannot be withdrawn.\n", phrase.Plural(w.Underway, "message is", "messages are"))
 	}
-	return text.String()
-}
-
-// awaitOutcomes returns the counts of a message as soon as no recipient waits, or when the time is over.
-func awaitOutcomes(ctx context.Context, s *Server, id outcome.ID, wait time.Duration) (outcome.Counts, error) {
-	const longestPause = 250 * time.Millisecond
-	end := time.Now().Add(wait)
-	for pause := time.Millisecond; ; pause = min(pause+pause/2, longestPause) {
-		ledger, err := privileged.Of(s.o.Broker).Outcomes(ctx)
-		if err != nil {
-			return outcome.Counts{}, err
-		}
-		counts := ledger.Query(outcome.Query{Selection: outcome.Selection{ID: id}}).Counts
-		left := time.Until(end)
-		if counts.Waiting == 0 || left <= 0 {
-			return counts, nil
-		}
-		if err := clock.Sleep(ctx, min(pause, left)); err != nil {
-			return counts, err
-		}
+	if w.Untracked > 0 {
+		fmt.Fprintf(&text, "%s not tracked, and may still wait; `myelin ctl client withdraw` reaches those.\n",
+			phrase.Plural(w.Untracked, "copy is", "copies are"))
 	}
+	return text.String()
 }

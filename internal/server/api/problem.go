@@ -24,6 +24,10 @@ type Problem struct {
 	Detail string `json:"detail"`          // what went wrong
 	Hint   string `json:"hint,omitempty"`  // what to do
 	Field  string `json:"field,omitempty"` // the parameter that is wrong
+
+	// Command is "not sent" or "may have run" if a request has failed. ID is that of its command, if it was published.
+	Command string `json:"command,omitempty"`
+	ID      string `json:"id,omitempty"`
 }
 
 // Error implements error.

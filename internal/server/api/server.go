@@ -77,6 +77,8 @@ type Hooks struct {
 	Downloaded func(ctx context.Context, who Sender, file string) error
 	// Findings replaces the findings about the clients of this node with those about all devices. See Server.Findings.
 	Findings func(ctx context.Context, s *Server, client string, period time.Duration) Findings
+	// ClientsOfDevice returns the clients that take the commands of a device, and whether there is such a device.
+	ClientsOfDevice func(ctx context.Context, s *Server, name string) (clientIDs []string, isKnown bool)
 	// Nodes reaches the servers of the other nodes.
 	Nodes *Nodes
 	// StoredToken finds a token that is not in the file, by its hash.
@@ -94,6 +96,7 @@ type Server struct {
 	tokens    tokens
 	logins    logins
 	rates     clientRates
+	responses responses
 	lists     clientLists
 	watched   watchedClients
 	downloads downloads
@@ -195,6 +198,9 @@ func (s *Server) handleOperations(all []Operation) {
 	for _, x := range all {
 		pattern := x.Method + " " + Prefix + x.Path
 		h := s.serveOperation(x)
+		if x.Is(ForUsers) {
+			x.Need |= orUser
+		}
 		if x.MaxBody != nil {
 			s.maxBodies[Prefix+x.Path] = x.MaxBody
 		}

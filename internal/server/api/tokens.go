@@ -200,6 +200,7 @@ type ListedToken struct {
 	Stored bool     `json:"stored" doc:"The token is in the store. Otherwise it is in the token file and can only be removed there."`
 	Users  []string `json:"users,omitempty" doc:"For the provision role: the users the token manages."`
 	Grants []string `json:"grants,omitempty" doc:"For the provision role: the roles the token may grant."`
+	User   string   `json:"user,omitempty" doc:"For the user role: the user whose topic rights the token has."`
 }
 
 // NewToken is a token that was just created.

@@ -81,8 +81,13 @@ func (r *messagesReader) readEntry(item *yaml.Node) (rule messagerule.Rule) {
 	case len(r.faults) > before: // a key may be misspelled, which is reported
 	case len(rule.Topics) == 0:
 		r.fault(item, "an entry without `topics`", "add topic filters, such as `topics: [\"commands/#\"]`")
+	case rule.Latest && !rule.Track && yamlfile.Has(item, "track"):
+		r.fault(item, "`latest` tracks messages, but `track` is false", "remove `track`")
+	case rule.Latest:
+		rule.Track = true
 	case rule.Expire == 0 && !yamlfile.Has(item, "stamp") && !yamlfile.Has(item, "track"):
-		r.fault(item, "an entry without `stamp`, `track` or `expire`", "add one; `stamp: false` exempts the topics from later entries")
+		r.fault(item, "an entry without `stamp`, `track`, `latest` or `expire`",
+			"add one; `stamp: false` exempts the topics from later entries")
 	}
 	return rule
 }

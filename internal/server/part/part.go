@@ -62,6 +62,8 @@ type Part struct {
 	Tokens func(ctx context.Context, data string) ([]api.ListedToken, error)
 	// RemoveToken removes a stored API token by name.
 	RemoveToken func(ctx context.Context, data, name string) error
+	// Restored adds the restore from a dump to the audit trail.
+	Restored func(ctx context.Context, data, dump string) error
 }
 
 // Bridge describes a bridge for an import.

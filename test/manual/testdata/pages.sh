@@ -35,6 +35,11 @@ page_README() {
 
 page_first-device() { :; }
 
+page_commands() {
+	first_broker
+	/usr/bin/python3 -c 'import paho.mqtt'
+}
+
 page_fleet() {
 	destination 8000
 	echo http://127.0.0.1:8000/alerts >ntfy-url

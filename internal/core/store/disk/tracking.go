@@ -24,7 +24,7 @@ const ledgerPrefix = 't'
 const rowsPerLock = 1024
 
 func (e *Engine) newLedger() *outcome.Ledger {
-	isRecipient := func(clientID string) bool { return !ownclient.Is(clientID) && e.o.Forwards.MaxQueued(clientID) == 0 }
+	isRecipient := func(clientID string) bool { return ownclient.IsRecipient(clientID, e.o.Forwards) }
 	return outcome.New(outcome.Options{IsRecipient: isRecipient, RetainedID: e.RetainedID})
 }
 
@@ -166,7 +166,7 @@ func (e *Engine) refuseTracked(t *store.Tracking, to []store.Target) error {
 		return e.err
 	case e.space.full.Load():
 		return e.space.refusal()
-	case !t.Fits(e.ledger, to, func(s store.Session) string { return s.(*queue).ClientID() }):
+	case !t.Fits(e.ledger, to, nameOf):
 		return store.ErrLedgerFull
 	}
 	return nil
@@ -260,3 +260,5 @@ func (l *loading) noteUnfinished(q *queue, lsn uint64) {
 		l.tracked[c] = true
 	}
 }
+
+func nameOf(s store.Session) string { return s.(*queue).ClientID() }

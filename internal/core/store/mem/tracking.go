@@ -13,7 +13,7 @@ import (
 // row could close before all its copies are queued. A direct copy therefore keeps it open until then.
 
 func (e *Engine) newLedger() *outcome.Ledger {
-	isRecipient := func(clientID string) bool { return !ownclient.Is(clientID) && e.o.Forwards.MaxQueued(clientID) == 0 }
+	isRecipient := func(clientID string) bool { return ownclient.IsRecipient(clientID, e.o.Forwards) }
 	return outcome.New(outcome.Options{IsRecipient: isRecipient, RetainedID: e.RetainedID, Volatile: true})
 }
 
@@ -91,7 +91,7 @@ func (e *Engine) changeLedger(change func()) {
 // beginTracked adds a message to the ledger, and keeps the rows of its targets open until releaseRows.
 func (e *Engine) beginTracked(t *store.Tracking, to []store.Target) {
 	e.changeLedger(func() {
-		t.Begin(e.ledger)
+		t.Begin(e.ledger, to, func(s store.Session) string { return s.(*queue).id })
 		for i := range to {
 			e.ledger.Add(t.Head.ID, to[i].To.(*queue).id, outcome.Copy{})
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	"github.com/myelin-mqtt/myelin/internal/core/ownclient"
 	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
@@ -64,7 +65,8 @@ func (f *Feed) ReadRetained() {
 			return true
 		}
 		m := x.Message()
-		found := current.Message{Topic: x.Topic, Client: senders()[x.Topic], Payload: m.Payload, Millis: x.Since.UnixMilli()}
+		found := current.Message{Topic: x.Topic, Payload: m.Payload, Millis: x.Since.UnixMilli()}
+		found.Client = ownclient.WithoutAPI(senders()[x.Topic])
 		found.Source = sourceOf(&x)
 		switch {
 		case recorder.Hides(m, found.Client, c.Except):
