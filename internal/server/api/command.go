@@ -82,6 +82,8 @@ type exchange struct {
 }
 
 func request(ctx context.Context, s *Server, in *requestIn) (out Response, err error) {
+	s.conns.commands.Add(1)
+	defer s.conns.commands.Add(-1)
 	x, err := s.newExchange(ctx, in)
 	if err != nil {
 		return out, failedRequest(notSent, err)

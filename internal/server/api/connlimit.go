@@ -4,13 +4,19 @@ import (
 	"net"
 	"net/http"
 	"sync"
+	"sync/atomic"
+	"time"
 )
 
 // connLimiter limits the connections of the HTTP server. A connection above the limit replaces the one that has been
 // idle longest; if none is idle, it is closed. Connections of the control socket do not count, so that local
 // administrators always get in.
 type connLimiter struct {
-	max     int
+	max int
+	// commands counts the running calls that send commands. They may wait for long, so up to maxRequests are on top of
+	// max.
+	commands atomic.Int32
+
 	mu      sync.Mutex
 	conns   map[net.Conn]activity
 	changes uint64 // number of state changes
@@ -26,10 +32,33 @@ func newConnLimiter(most int) *connLimiter {
 	return &connLimiter{max: most, conns: map[net.Conn]activity{}}
 }
 
+// isFull reports whether a new connection must replace another. The caller holds mu.
+func (x *connLimiter) isFull() bool {
+	return len(x.conns) >= x.max+min(int(x.commands.Load()), maxRequests)
+}
+
+// awaitCommands delays a new connection briefly during a burst of commands, until the earlier connections have been
+// read. They would otherwise look idle, and be closed.
+func (x *connLimiter) awaitCommands() {
+	const longest = 200 // milliseconds
+	for range longest {
+		x.mu.Lock()
+		mustWait := x.isFull() && x.commands.Load() > 0
+		x.mu.Unlock()
+		if !mustWait {
+			return
+		}
+		time.Sleep(time.Millisecond)
+	}
+}
+
 // follow tracks the state of a connection and enforces the limit. It is the server's ConnState callback.
 func (x *connLimiter) follow(c net.Conn, s http.ConnState) {
 	if c.LocalAddr().Network() == "unix" {
 		return
+	}
+	if s == http.StateNew {
+		x.awaitCommands()
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -38,7 +67,7 @@ func (x *connLimiter) follow(c net.Conn, s http.ConnState) {
 		delete(x.conns, c)
 		return
 	case http.StateNew:
-		if len(x.conns) >= x.max {
+		if x.isFull() {
 			out := x.idlest(c)
 			delete(x.conns, out)
 			closeNow(out)

@@ -106,6 +106,8 @@ func mayPassUntracked(err error) bool {
 }
 
 func publish(ctx context.Context, s *Server, in *publishIn) (Published, error) {
+	s.conns.commands.Add(1)
+	defer s.conns.commands.Add(-1)
 	track := in.Track || in.Wait != "" || len(in.To) > 0
 	usual := packet.AtMostOnce
 	if track {

@@ -21,7 +21,7 @@ import (
 
 const (
 	// maxRequests is the number of requests that can wait at one node.
-	maxRequests = 2000
+	maxRequests = 1024
 	// linkTime limits each step of the connection.
 	linkTime = 10 * time.Second
 )

@@ -97,6 +97,7 @@ type Server struct {
 	logins    logins
 	rates     clientRates
 	responses responses
+	conns     *connLimiter
 	lists     clientLists
 	watched   watchedClients
 	downloads downloads
@@ -150,11 +151,12 @@ func New(o Options, parts ...func(*Options)) *Server {
 		started: time.Now(), mux: http.NewServeMux(), operations: http.NewServeMux(), stop: stop,
 		maxBodies: map[string]func() int64{}, proxy: newProxy(o.PublicURL),
 	}
+	s.conns = newConnLimiter(o.MaxConns)
 	s.http = http.Server{
 		Handler: http.HandlerFunc(s.serve), MaxHeaderBytes: headerBytes,
 		ReadHeaderTimeout: headerTime, ReadTimeout: RequestTime, WriteTimeout: AnswerTime, IdleTimeout: idleTime,
 		ErrorLog:    slog.NewLogLogger(o.Logger.Handler(), slog.LevelDebug),
-		ConnState:   newConnLimiter(o.MaxConns).follow,
+		ConnState:   s.conns.follow,
 		BaseContext: func(ln net.Listener) context.Context { return s.throughListener(ctx, ln) },
 		ConnContext: throughConn,
 	}
