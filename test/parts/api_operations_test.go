@@ -190,6 +190,10 @@ func TestOperations(t *testing.T) {
 		t.Errorf("backup again: %v", err)
 	}
 	must[api.BackupLink](w, "backup-link", nil)
+	unheard := map[string]any{"topic": "nobody/listens", "response_topic": "nobody/answers"}
+	if _, err := call[api.Response](w, "request", unheard); apitest.Status(err) != http.StatusConflict {
+		t.Errorf("a request without a recipient: %v", err)
+	}
 	w.Tried(func(o api.Operation) bool {
 		return !o.Is(api.Standalone) && !ofCluster(o) && o.Name != "leaf" && !ofIdentity(o) && !ofForwards(o) && !ofMessages(o) &&
 			!strings.HasPrefix(o.Path, "/stored-forwards") // test/serve has them

@@ -14,7 +14,8 @@ import (
 func checkWithdrawal(w *world, clientID, name string) {
 	t := w.T
 	for qos, want := range []api.Published{{Done: true}, {Done: true, Queued: 1}} {
-		if got := must[api.Published](w, "publish", params{"topic": name, "payload": "wrong\x1b", "qos": qos}); !reflect.DeepEqual(got, want) {
+		got := must[api.Published](w, "publish", params{"topic": name, "payload": "wrong\x1b", "qos": qos})
+		if !reflect.DeepEqual(got, want) {
 			t.Errorf("publish with QoS %d: got %+v, want %+v", qos, got, want)
 		}
 	}
