@@ -46,6 +46,7 @@ var maskCases = []struct{ topic, payload, want string }{
 	{"camera", `{"url":"http://cam/snap?user=me&pwd=plum&n=1"}`, `{"url":"http://cam/snap?user=me&pwd=***&n=1"}`},
 	{"log", "no redis://:plum@db or smtp://me@example.com:fig@mail", "no redis://:***@db or smtp://me@example.com:***@mail"},
 	{"links", `["http://host:80/a@b","http://host:80?to=a@b","ssh://git@host:22","http://[::1]:80/?low_pass=3","a:b@c"]`, ""},
+	{"password in a table", "cam,rtsp://admin:2024,Winter@cam/x", "cam,rtsp://admin:***@cam/x"},
 	{"table", "door,http://camera.example:8080,21.5,ops@example.com <b>http://cam:80<br>ops@example.com", ""},
 	{"table", "door,rtsp://me:2024;Abc@cam,21.5", "door,rtsp://me:***@cam,21.5"},
 	{"camera", "rtsp://me:2024;Abc@cam rtsp://me:p<l,u'm>@cam", "rtsp://me:***@cam rtsp://me:***@cam"},

@@ -79,13 +79,14 @@ func closerOf(before []byte) byte {
 	return 0
 }
 
-// maskURL masks the passwords in a URL. Digits before closer are a port.
+// maskURL masks the passwords in a URL. Digits between a name with a dot and closer are a port.
 func maskURL(url []byte, closer byte) []byte {
 	if bytes.IndexByte(url, '@') >= 0 {
 		url = userPassword.ReplaceAllFunc(url, func(login []byte) []byte {
 			parts := userPassword.FindSubmatch(login)
 			rest := bytes.TrimLeft(parts[2], "0123456789")
-			endsAtPort := len(rest) > 0 && len(rest) < len(parts[2]) && rest[0] == closer
+			isHost := bytes.IndexByte(parts[1], '.') >= 0
+			endsAtPort := len(rest) > 0 && len(rest) < len(parts[2]) && rest[0] == closer && (isHost || closer == '<')
 			if endsAtPort || portAndRest.Match(parts[2]) {
 				return login
 			}

@@ -78,6 +78,17 @@ func TestTextAroundATableIsNoUser(t *testing.T) {
 		"user,notes\nKitchen lamp,\"two\nlines\"\nHall fan":               "",
 		"user,kind\nada,other\nbob,other\n2 pumps,":                       "looks like a footer",
 		"user;kind\nada;other\nStand 01.05.2026;":                         "looks like a footer",
+		"user,password\nKitchen,\nHall,\nTotal,2":                         "looks like a footer",
+		"user,password\nKitchen,\nHall,\n\ntotal,2":                       "looks like a footer",
+		"user,password\nKitchen,secret\nHall,secret\nConfidential,":       "looks like a footer",
+		"user\nESP-01\nESP-02\nTotal: 2":                                  "looks like a footer",
+		"user\nsensor-1\nsensor-2\nConfidential":                          "looks like a footer",
+		"user\nLiving Room 1\nHall 2\nExported on 04.03.2026":             "looks like a footer",
+		"user\na4cf12b3c4d5\nb8f009112233\n3c71bf445566":                  "",
+		"user\ndoor\nlamp\nGateway":                                       "",
+		"user\nSensor1\nSensor2\nGateway":                                 "",
+		"user\nadmin\nESP-01\nESP-02":                                     "",
+		"user,attribute.max\nFridge1,8\nFridge2,":                         "",
 		"user,password\nada,gr\ufffdn":                                    "damaged character",
 	} {
 		got, err := k.Import(t.Context(), Actor{}, []byte(text), ImportOptions{DryRun: true})

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/csv"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -67,32 +68,42 @@ func filledCells(row []string) (filled []string) {
 	return filled
 }
 
-// maxFooter is the most rows that a footer has.
-const maxFooter = 5
+const (
+	// maxFooter is the most rows that a footer has.
+	maxFooter = 5
+	// manyRows is the number of rows from which the spelling that their names share is no coincidence.
+	manyRows = 10
+)
 
 // rowShape has the features that the rows of a table share with each other, and not with a footer.
 type rowShape struct {
-	filled           []bool // by column
-	follows          bool   // no empty row precedes it
-	startsInLower    bool
-	startsWithLetter bool
-	words            int // of its name; for several rows, the most
-	hasDigit         bool
-	hasTextBesides   bool // beside its name, and apart from numbers
+	filled         []bool // by column, apart from the password
+	password       string
+	follows        bool // no empty row precedes it
+	startsInLower  bool
+	words          int // of its name; for several rows, the most
+	hasDigit       bool
+	hasLetter      bool
+	hasProse       bool // its name begins with a number, or has the punctuation of a label or a date; for several rows, any has
+	hasTextBesides bool // beside its name, and apart from numbers
 }
 
 func shapeOf(name string, columns []column, row []string) rowShape {
 	first, _ := utf8.DecodeRuneInString(name)
 	s := rowShape{
-		startsInLower: unicode.IsLower(first), startsWithLetter: unicode.IsLetter(first),
-		words: len(strings.Fields(name)), hasDigit: strings.ContainsFunc(name, unicode.IsDigit),
+		startsInLower: unicode.IsLower(first), words: len(strings.Fields(name)),
+		hasDigit: strings.ContainsFunc(name, unicode.IsDigit), hasLetter: strings.ContainsFunc(name, unicode.IsLetter),
 	}
+	s.hasProse = strings.HasSuffix(name, ":") || (s.words > 1 && (!unicode.IsLetter(first) || strings.ContainsAny(name, ":/.")))
 	for i, c := range columns {
 		var cell string
 		if i < len(row) && c.name != "user" && c.name != "notes" {
 			cell = strings.TrimSpace(row[i])
 		}
-		s.filled = append(s.filled, cell != "" && c.name != "password") // the import generates a missing password
+		if c.name == "password" {
+			s.password = cell
+		}
+		s.filled = append(s.filled, cell != "" && c.name != "password")
 		s.hasTextBesides = s.hasTextBesides || strings.Trim(cell, "0123456789.,") != ""
 	}
 	return s
@@ -127,19 +138,27 @@ func (f *footerFinder) add(x *item, columns []column, row []string) {
 	f.shapes = nil
 }
 
-// isOdd reports whether a row may belong to a footer. A single word in lower case is a name, whatever surrounds it.
+// isOdd reports whether a row may belong to a footer.
 func (f *footerFinder) isOdd(s rowShape) bool {
-	if f.rows == 0 || s.hasTextBesides || (s.startsInLower && s.words == 1) {
+	all := f.shared
+	switch {
+	case f.rows == 0 || s.hasTextBesides:
+		return false
+	case s.password == strconv.Itoa(f.rows), s.hasProse && !all.hasProse, !s.hasLetter && !s.hasDigit:
+		return true
+	case s.words == 1 && (s.startsInLower || s.hasDigit): // such as lamp or ESP-01
 		return false
 	}
-	all := f.shared
 	for i := range s.filled {
 		if all.filled[i] && !s.filled[i] {
 			return true
 		}
 	}
-	startsOddly := (all.startsInLower && !s.startsInLower) || (all.startsWithLetter && !s.startsWithLetter)
-	return startsOddly || s.words > all.words+1 || (all.hasDigit && !s.hasDigit) || (all.follows && !s.follows)
+	lacksPassword := f.rows > 1 && all.password != "" && s.password == ""
+	hasOtherCase := all.startsInLower && !s.startsInLower
+	lacksDigit := all.hasDigit && !s.hasDigit
+	isSpelledOddly := (hasOtherCase && (lacksDigit || s.words > all.words)) || (f.rows >= manyRows && (hasOtherCase || lacksDigit))
+	return lacksPassword || isSpelledOddly || s.words > all.words+1 || (all.follows && !s.follows)
 }
 
 // share keeps the features that s has in common with the earlier rows.
@@ -155,7 +174,10 @@ func (f *footerFinder) share(s rowShape) {
 	}
 	all.follows = all.follows && s.follows
 	all.startsInLower = all.startsInLower && s.startsInLower
-	all.startsWithLetter = all.startsWithLetter && s.startsWithLetter
+	all.hasProse = all.hasProse || s.hasProse
+	if s.password == "" {
+		all.password = ""
+	}
 	all.words = max(all.words, s.words)
 	all.hasDigit = all.hasDigit && s.hasDigit
 }
