@@ -132,6 +132,9 @@ func labelsOf(m *Message, severity string) map[string]string {
 		own["hazard"] = m.alertName
 		own["detector"] = field // a device may have several of one kind
 	}
+	if !m.hazardSince.IsZero() {
+		own["since"] = m.hazardSince.UTC().Format(time.RFC3339)
+	}
 	for name, value := range own {
 		if m.Labels[name] != "" {
 			name = "myelin_" + name

@@ -167,6 +167,41 @@ func TestFiringAlertsAreRepeated(t *testing.T) {
 	})
 }
 
+// labelKeeper is a Repeater that keeps the labels of its last message.
+type labelKeeper struct {
+	Alertmanager
+	labels map[string]string
+}
+
+func (k *labelKeeper) Send(_ context.Context, ms []Message) error {
+	k.labels = labelsOf(&ms[0], ms[0].Severity)
+	return nil
+}
+
+func TestEachSpellOfAHazardHasItsOwnLastingLabels(t *testing.T) {
+	x := &sender{ledgers: map[Key]ledger{}}
+	var before map[string]string
+	for minute := range 2 {
+		smoke := alarm("hall", "smoke")
+		smoke.Since = time.Unix(60*int64(minute), 0)
+		m := aboutValues(Firing, smoke)
+		m.PerDevice = true
+		s := step{report: reportsOf(&m)[0], of: &m}
+		var repeated labelKeeper
+		if err := new(senders).repeatSteps(t.Context(), x, &repeated, "x", []step{s}); err != nil {
+			t.Fatal(err)
+		}
+		l := x.ledger(m.Key)
+		queued := l.message(s)
+		if got := labelsOf(&queued, m.Severity); !maps.Equal(got, repeated.labels) || maps.Equal(got, before) {
+			t.Errorf("got the labels %v, want those of the repetition, %v, and not those of the spell before", got, repeated.labels)
+		}
+		before = repeated.labels
+		s.resolves = true
+		l.record(s, "x")
+	}
+}
+
 func TestAnIncidentKeepsItsLabelsAndAHazardLasts(t *testing.T) {
 	m := aboutValues(Firing, alarm("cellar", "water_leak"))
 	m.PerDevice = true

@@ -236,7 +236,10 @@ func (s *senders) repeatSteps(ctx context.Context, x *sender, way Repeater, stam
 	defer s.mu.Unlock()
 	for i, st := range steps {
 		if l := x.ledger(st.of.Key); l[st.id].Stamp == "" {
-			l[st.id] = entry{Opened: st.of.At, Severity: ms[i].Severity, Stamp: stamp, HasSeverities: ms[i].HasSeverities}
+			l[st.id] = entry{
+				Opened: st.of.At, Severity: ms[i].Severity, Stamp: stamp,
+				HasSeverities: ms[i].HasSeverities, AlertName: ms[i].alertName, HazardSince: ms[i].hazardSince,
+			}
 		}
 	}
 	return nil
