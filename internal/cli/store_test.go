@@ -118,18 +118,18 @@ func TestDumpOfDamage(t *testing.T) {
 }
 
 func TestDumpShowsTheCatalogOnlyWithSecrets(t *testing.T) {
-	const lines = `{"type":"catalog","kind":"record","key":"u/ada","version":2,"value":"hash"}
-{"type":"catalog","kind":"version","version":3}
-`
+	const record = `{"type":"catalog","kind":"record","key":"u/ada","version":2,"value":"hash"}` + "\n"
+	const lines = record + `{"type":"catalog","kind":"version","version":3}` + "\n"
+	const restored = record + `{"type":"catalog","kind":"version","version":4}` + "\n" // it follows the entry in the audit trail
 	const begin, end = `{"type":"begin"}` + "\n", `{"type":"end"}` + "\n"
 	dir := filepath.Join(t.TempDir(), "data")
 	for _, c := range []struct{ args, out, notes string }{
 		{"restore -", "restored 1 record of the catalog", ""},
 		{"check", "catalog: 1 record,", ""},
-		{"dump", begin + end, "omits 2 lines"},
+		{"dump", begin + end, "omits 3 lines"},
 		{"dump --sessions", "", ""},
-		{"dump --secrets", begin + lines + end, ""},
-		{"dump --sessions --secrets", lines, ""},
+		{"dump --secrets", restored + end, ""},
+		{"dump --sessions --secrets", restored, ""},
 	} {
 		var out, notes bytes.Buffer
 		args := append(strings.Fields("store "+c.args), "--data", dir)

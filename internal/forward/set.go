@@ -129,6 +129,7 @@ func (o *Options) open(spec Spec) (*Queue, error) {
 		privileged.Of(o.Broker).Forwards().SetHistoryExcept(spec.Except)
 	}
 	privileged.Of(o.Broker).Forwards().SetBridge(id, spec.IsBridge)
+	privileged.Of(o.Broker).Forwards().SetExcept(id, spec.Except)
 	asideBytes := spec.MaxQueued
 	// A single broker treats rejected messages as session.Irreplaceable, which may fill a queue to twice its limit.
 	if o.Node == "" {

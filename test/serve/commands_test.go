@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -45,6 +46,7 @@ func TestCommands(t *testing.T) {
 		s.eachRequestGetsItsOwnResponse(packet.V5)
 		s.eachRequestGetsItsOwnResponse(packet.V311)
 		s.aFailureSaysWhetherTheCommandRan()
+		s.aBridgeClaimsOnlyWhatHasCrossed()
 		s.theTokenHasTheRightsOfItsUser()
 	})
 }
@@ -124,6 +126,40 @@ func (s *commandSite) aFailureSaysWhetherTheCommandRan() {
 	hangUp()
 	wait.Receive(s.t, "the end of the request", ended)
 	s.waitsFor("asleep", 0)
+}
+
+func (s *commandSite) aBridgeClaimsOnlyWhatHasCrossed() {
+	far, err := broker.New(broker.Options{AllowUnauthenticated: true, MaxPacketSize: 1000})
+	must(err)
+	defer far.Close()
+	address, err := far.Listen(broker.Listener{URL: "tcp://127.0.0.1:0"})
+	must(err)
+	s.ctl("forward-add", values{
+		"name": "north", "kind": "bridge", "address": address,
+		"topics": []string{"cmd/north/#"}, "except": []string{"cmd/north/private"},
+	})
+	for _, c := range []struct{ topic, payload, want string }{
+		{"cmd/north/gate", "open", `true "$forward/north" acknowledged`},
+		{"cmd/north/gate", strings.Repeat("x", 2000), `false "$forward/north" rejected`},
+		{"cmd/north/private", "open", `false ignored`},
+	} {
+		wait.NoError(s.t, "the outcome of the bridge", func() error {
+			var answer api.Published
+			must(s.call(s.ctx, 0, "publish", values{"topic": c.topic, "payload": c.payload, "wait": "1m"}, &answer))
+			got := "no outcome"
+			for _, r := range answer.Recipients {
+				if r.Client == "$forward/north" && r.Ignored {
+					got = fmt.Sprint(answer.Done, " ignored")
+				} else if r.Client == "$forward/north" {
+					got = fmt.Sprint(answer.Done, " ", r)
+				}
+			}
+			if got != c.want {
+				return fmt.Errorf("%s: got %s, want %s", c.topic, got, c.want)
+			}
+			return nil
+		})
+	}
 }
 
 // startRequest returns when a request waits for the client asleep.

@@ -30,7 +30,7 @@ func (st *state) replace(s *session, r *record) error {
 	if inFlight && original.qos == packet.ExactlyOnce {
 		answer = kindPubrec
 	}
-	st.applyToSession(s, &record{kind: answer, serial: r.serial})
+	st.applyToSession(s, &record{kind: answer, serial: r.serial, fate: store.SetAsideFate})
 	return nil
 }
 

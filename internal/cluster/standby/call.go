@@ -16,7 +16,7 @@ import (
 // The network handles only one request at a time, so a long call would block other requests. Each call therefore runs
 // in its own goroutine, and the caller fetches the answer in pieces.
 const (
-	maxCalls     = 256
+	maxCalls     = 1280 // above the number of commands that may wait for a device
 	pieceSize    = 4 << 10
 	maxPieces    = 64               // that wait for the caller
 	abandonAfter = 90 * time.Second // without a request of the caller

@@ -74,6 +74,7 @@ type Forwards struct {
 
 	historyExcept atomic.Pointer[[]string]
 	bridges       sync.Map // by client identifier
+	except        sync.Map // the filters that each forward leaves out, by client identifier
 
 	mu     sync.Mutex
 	limits atomic.Pointer[map[string]*forwardLimit]
@@ -100,6 +101,16 @@ func (f *Forwards) IsBridge(clientID string) bool {
 	}
 	is, _ := f.bridges.Load(clientID)
 	return is == true
+}
+
+// SetExcept records the topic filters of the messages that a forward takes, but does not pass on.
+func (f *Forwards) SetExcept(clientID string, filters []string) { f.except.Store(clientID, filters) }
+
+// Omits reports whether a filter from SetExcept matches a topic.
+func (f *Forwards) Omits(clientID, name string) bool {
+	stored, _ := f.except.Load(clientID)
+	filters, _ := stored.([]string)
+	return slices.ContainsFunc(filters, func(filter string) bool { return topic.Match(filter, name) })
 }
 
 // HistoryOmits reports whether the history leaves out the messages of a topic. They need not reach its queue.

@@ -148,3 +148,6 @@ func (r Reason) DropReason() event.DropReason {
 func (r Reason) Fate(possiblySent bool) outcome.Fate {
 	return outcome.Drop(r.DropReason(), possiblySent)
 }
+
+// SetAsideFate is the fate of a message that a bridge has moved to its dead letters.
+var SetAsideFate = outcome.Answer(packet.ImplementationSpecificError)

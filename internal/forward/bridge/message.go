@@ -57,7 +57,7 @@ func (f *flow) send(t *transfer) {
 	}
 	switch {
 	case excepted:
-		t.done = true
+		f.giveUp(t)
 	case !isAdmitted:
 		t.done = true
 		l.q.Discarded(forward.NeedlessCopy)
@@ -192,13 +192,18 @@ func (f *flow) setAside(t *transfer, why error) {
 	if err := f.reject(new(t.message()), why); err != nil {
 		f.postpone(t, err)
 	} else {
-		t.done = true
+		f.giveUp(t)
 	}
 }
 
-func (f *flow) drop(t *transfer, why Reason) {
+// giveUp finishes a message that has not crossed.
+func (f *flow) giveUp(t *transfer) {
 	t.done = true
 	t.isRefused = f.direction == Out && t.stamp.ID != outcome.ID{} && !t.isQoS2Resend()
+}
+
+func (f *flow) drop(t *transfer, why Reason) {
+	f.giveUp(t)
 	f.count(func(s *FlowStatus) { s.Dropped[why]++ })
 	if f.direction == Out {
 		f.link.q.TraceDrop(string(t.Topic()), t.Payload(), why.String())

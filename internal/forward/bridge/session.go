@@ -139,9 +139,6 @@ func (l *Link) pair(ctx context.Context, remote *line, old []string) (p pairing,
 		return p, err
 	}
 	if len(owed) > 0 {
-		if p.refused, err = l.subscribe(ctx, remote.peer, withoutCopies(wanted), nil); err != nil {
-			return p, err
-		}
 		if p.crowded, err = l.isCrowded(ctx, remote.peer, p.fresh); err != nil {
 			return p, err
 		}
@@ -149,7 +146,11 @@ func (l *Link) pair(ctx context.Context, remote *line, old []string) (p pairing,
 	}
 	if p.crowded {
 		notes = append(notes, owed...)
-	} else if p.refused, err = l.subscribe(ctx, remote.peer, wanted, again); err != nil {
+		p.refused, err = l.subscribe(ctx, remote.peer, withoutCopies(wanted), nil)
+	} else { // only now, because a message that has come live would come again as a retained copy
+		p.refused, err = l.subscribe(ctx, remote.peer, wanted, again)
+	}
+	if err != nil {
 		return p, err
 	}
 	denied := filtersOf(p.refused)

@@ -36,7 +36,7 @@ type Settings struct {
 	CleanSession bool `key:"clean_session"`
 	// ExpectSession says that the bridge takes over a session that the remote broker already has under its client ID.
 	// `myelin config import` sets it.
-	ExpectSession bool `key:"expect_session"`
+	ExpectSession bool `key:"expect_session" json:",omitempty"` // nodes compare a hash of the JSON
 	// KeepAlive is the keep alive interval of the connection.
 	KeepAlive time.Duration `key:"keep_alive,seconds" default:"30s" range:"1s..18h"`
 

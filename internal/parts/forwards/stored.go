@@ -140,21 +140,7 @@ func (s *Service) compileRecord(name string, r record) (compiled, error) {
 		return x.compiled, nil
 	}
 	r.Name = name
-	r.Except = coverMistyped(r.Except)
 	return s.compile(&r.Entry)
-}
-
-// coverMistyped replaces each mistyped filter that an earlier release has stored by those that cover it.
-func coverMistyped(except []string) (all []string) {
-	for _, filter := range except {
-		if covering := dialect.Covering(filter, nil); covering != nil {
-			all = append(all, dialect.Literal+filter)
-			all = append(all, covering...)
-		} else {
-			all = append(all, filter)
-		}
-	}
-	return all
 }
 
 // check validates an entry before it is stored, and makes sure that it forms no loop with the other sinks. It ignores a

@@ -79,6 +79,7 @@ type exchange struct {
 	command  broker.Message
 	timeout  time.Duration
 	audience *audience
+	links    []string // the bridges and leaves that may pass the command on
 }
 
 func request(ctx context.Context, s *Server, in *requestIn) (out Response, err error) {
@@ -213,6 +214,10 @@ func (x *exchange) prepare() (*pendingRequest, error) {
 			Hint: "is the device offline? A client that matches only through a filter such as # counts only if to names it",
 		}
 	}
+	x.links = slices.DeleteFunc(slices.Clone(all), func(client string) bool { return !isLink(client) })
+	if slices.ContainsFunc(all, x.audience.decides) { // a link that takes all topics is then unlikely to bring a response
+		all = slices.DeleteFunc(all, func(client string) bool { return !x.audience.decides(client) })
+	}
 	isOld := func(client string) bool { return isLink(client) || b.VersionOf(client) != packet.V5 }
 	return &pendingRequest{
 		correlation: string(x.command.Correlation), isExclusive: slices.ContainsFunc(all, isOld), response: make(chan *broker.Message, 1),
@@ -221,7 +226,7 @@ func (x *exchange) prepare() (*pendingRequest, error) {
 
 // mayExecute reports whether a recipient may run the command or pass it on. A link may do so whatever its filter is.
 func (x *exchange) mayExecute(client string) bool {
-	return isLink(client) || x.audience.decides(client)
+	return (isLink(client) && !x.audience.isExcepted(client)) || x.audience.decides(client)
 }
 
 func isLink(client string) bool {
@@ -244,7 +249,7 @@ func (x *exchange) send(ctx context.Context, p *pendingRequest) (Response, error
 	switch {
 	case err != nil && (reach.ID == outcome.ID{} || errors.Is(err, store.ErrLedgerFull) || errors.Is(err, store.ErrTooLarge)):
 		return Response{}, failedRequest(notSent, err)
-	case err != nil && !errors.Is(err, broker.ErrNotRetained):
+	case err != nil && ctx.Err() == nil && !errors.Is(err, broker.ErrNotRetained):
 		return Response{}, x.giveUp(ctx, reach.ID, err)
 	}
 	const firstLook = 100 * time.Millisecond // by then, a command that nobody can get has its outcomes
@@ -268,6 +273,11 @@ func (x *exchange) hasReachedNobody(now *standing) bool {
 	mayHaveIt := func(r outcome.Recipient) bool {
 		isCertainMiss := r.State == outcome.Unmatched || (r.State == outcome.Dropped && !r.Uncertain)
 		return !isCertainMiss && x.mayExecute(r.Client)
+	}
+	for _, link := range x.links { // a link has no outcomes while a node has an earlier release
+		if !slices.ContainsFunc(now.rows, func(r outcome.Recipient) bool { return r.Client == link }) {
+			return false
+		}
 	}
 	return len(now.rows) > 0 && now.pruned == outcome.Counts{} && !slices.ContainsFunc(now.rows, mayHaveIt)
 }

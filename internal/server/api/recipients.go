@@ -13,6 +13,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/core/outcome"
 	"github.com/myelin-mqtt/myelin/internal/core/privileged"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
@@ -79,6 +80,9 @@ func (s *Server) audienceOf(ctx context.Context, name string, to []string) (*aud
 	for _, name := range to {
 		x := addressee{name: name, user: strings.TrimPrefix(name, "user:")}
 		x.clients = []string{name, strings.TrimPrefix(name, "client:"), broker.ForwardPrefix + name}
+		if name == "leaf" { // as in the list of forwards
+			x.clients = append(x.clients, store.LeafID)
+		}
 		if _, isClient := a.b.Session(name); !isClient && s.o.ClientsOfDevice != nil {
 			var clients []string
 			clients, x.isKnown = s.o.ClientsOfDevice(ctx, s, name)
@@ -95,6 +99,9 @@ func (a *audience) isNamed(x *addressee, client string) bool {
 
 // decides reports whether the outcome of a recipient counts.
 func (a *audience) decides(client string) bool {
+	if a.isExcepted(client) {
+		return false
+	}
 	if len(a.names) > 0 {
 		return slices.ContainsFunc(a.names, func(x addressee) bool { return a.isNamed(&x, client) })
 	}
@@ -104,6 +111,11 @@ func (a *audience) decides(client string) bool {
 		a.isBystander[client] = is
 	}
 	return !is
+}
+
+// isExcepted reports whether a client is a link that leaves the topic out.
+func (a *audience) isExcepted(client string) bool {
+	return isLink(client) && privileged.Of(a.b).Forwards().Omits(client, a.topic)
 }
 
 // matchesOnlyByWildcards reports whether a client subscribes to the topic, but with no filter that has a literal level.
@@ -136,12 +148,15 @@ func (a *audience) whyAbsent(x *addressee) string {
 	}
 	why := "no client, user, device or bridge with a session has this name"
 	if x.isKnown {
-		why = "it is offline, and has no persistent session"
+		why = "it is offline and has no persistent session, or it is behind a bridge or gateway that to must name"
 	}
 	for _, client := range x.clients {
 		session, exists := a.b.Session(client)
 		if !exists {
 			continue
+		}
+		if a.isExcepted(client) {
+			return "its setting except covers the topic"
 		}
 		why = "it has no subscription that matches the topic"
 		_ = a.b.SubscriptionsOf(client, func(sub broker.SubscriptionInfo) bool { // it fails if the session has just ended

@@ -271,6 +271,7 @@ func (s *Server) Serve(ln net.Listener) {
 func (s *Server) TakeOver(from *Server) {
 	s.page.Store(from.page.Load())
 	s.predecessor = from
+	s.conns = from.conns
 	from.successor.Store(s)
 }
 

@@ -114,6 +114,25 @@ func TestRestoreKeepsOutcomes(t *testing.T) {
 	expectCommands(t, e, "three unmatched, two a rejected, two b waiting, two late waiting, one b acknowledged")
 }
 
+func TestRestoreKeepsTheOutcomesOfABridge(t *testing.T) {
+	const id = store.ForwardPrefix + "north"
+	dir := t.TempDir()
+	o := Options{Dir: dir, MemTableBytes: smallLogs, Forwards: new(store.Forwards)}
+	o.Forwards.Set(id, 1<<20)
+	o.Forwards.SetBridge(id, true)
+	e := open(t, o, storetest.Limits{})
+	connection := store.ForwardConnection(1 << 20)
+	connection.Address = store.BridgeAddress
+	bridge := claim(t, e, store.ClaimRequest{ClientID: id, Expiry: 100, Connection: connection}).s
+	sendCommand(t, e, 1, message(t, "one", "x", 1, false), []store.Target{{To: bridge, QoS: 1}})
+	shut(e)
+
+	dir, _ = restore(t, bytes.NewReader(dumped(t, dir)))
+	e = open(t, Options{Dir: dir}, storetest.Limits{})
+	defer shut(e)
+	expectCommands(t, e, "one $forward/north waiting")
+}
+
 func TestRestoreClosesRowsWithoutMessages(t *testing.T) {
 	lines := slices.DeleteFunc(slices.Collect(strings.Lines(string(dumped(t, storeWithCommands(t))))), func(line string) bool {
 		return strings.HasPrefix(line, `{"type":"queued"`) && strings.Contains(line, `"topic":"one"`)
