@@ -24,12 +24,23 @@ func (p forProgram) WithdrawTracked(ctx context.Context, s outcome.Selection, dr
 	return w, err
 }
 
+func (p forProgram) RetainedTracked(s outcome.Selection) (topics []string) {
+	for _, m := range p.b.retainedCopies(s) {
+		topics = append(topics, string(m.Topic()))
+	}
+	slices.Sort(topics)
+	return topics
+}
+
 // withdrawTracked deletes the retained copies first. A client could otherwise get one after its queue was searched.
 func (b *Broker) withdrawTracked(ctx context.Context, s outcome.Selection, dryRun bool) (w outcome.Withdrawal, err error) {
 	if err := b.store.SyncLedger(ctx); err != nil {
 		return w, err
 	}
-	retained := b.retainedCopies(s)
+	var retained []*packet.Publish
+	if !s.SparesRetained {
+		retained = b.retainedCopies(s)
+	}
 	w.Retained = len(retained)
 	if !dryRun && len(retained) > 0 {
 		w.Retained, err = b.store.Unretain(ctx, retained)

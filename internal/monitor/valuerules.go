@@ -65,6 +65,17 @@ func (m *Monitor) RuleTitle(name string) string {
 	return j.tracker.(*rule.Rule).Title()
 }
 
+// Standings returns the rule.Rule.Standings of a rule. isRule is false for any other name.
+func (m *Monitor) Standings(name string, mayReadUsers bool) (x rule.Standings, isRule bool) {
+	m.mu.Lock()
+	j := m.jobs[name]
+	m.mu.Unlock()
+	if j == nil || !j.IsRule() {
+		return x, false
+	}
+	return j.tracker.(*rule.Rule).Standings(mayReadUsers), true
+}
+
 func (m *Monitor) ruleState(j *job, matches int) RuleState {
 	r := j.tracker.(*rule.Rule)
 	f := r.Finding(matches)

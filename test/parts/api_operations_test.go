@@ -196,7 +196,7 @@ func TestOperations(t *testing.T) {
 	}
 	w.Tried(func(o api.Operation) bool {
 		return !o.Is(api.Standalone) && !ofCluster(o) && o.Name != "leaf" && !ofIdentity(o) && !ofForwards(o) && !ofMessages(o) &&
-			!strings.HasPrefix(o.Path, "/stored-forwards") // test/serve has them
+			!strings.HasPrefix(o.Path, "/stored-forwards") && o.Name != "request" // test/serve has them
 	})
 }
 

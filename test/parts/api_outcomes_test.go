@@ -45,6 +45,12 @@ func checkOutcomes(w *world, clientID, name string) {
 	if want := "To delete them, add --delete-retained:\n" + name + "\n"; !strings.HasSuffix(dry.Text(), want) {
 		t.Errorf("got %q, want it to end with %q", dry.Text(), want)
 	}
+	for keep, want := range map[bool]int{false: 1, true: 0} {
+		planned := must[api.WithdrawnTracked](w, "withdraw-tracked", params{"filter": name, "dry_run": true, "keep_retained": keep})
+		if planned.Count != 2 || planned.Retained != want || len(planned.RetainedTopics) != want {
+			t.Errorf("with keep_retained=%v: got %+v, want %d retained copies with their topics", keep, planned, want)
+		}
+	}
 	withdrawn := must[api.WithdrawnTracked](w, "withdraw-tracked", params{"id": strings.ToUpper(second.ID)})
 	if got, want := withdrawn.Text(), "Withdrew 1 waiting message.\nDeleted 1 retained copy.\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
@@ -57,6 +63,10 @@ func checkOutcomes(w *world, clientID, name string) {
 	page = must[api.Outcomes](w, "outcomes", params{"client": clientID, "cursor": page.Next})
 	if len(page.Items) != 1 || page.Items[0].Correlation != "job 7" || page.Items[0].State != "waiting" || page.Next != "" {
 		t.Errorf("got %+v, want only the message that waits", page)
+	}
+	rollout := must[api.Rollout](w, "rollout", params{"filter": name, "match": strings.ToUpper(clientID), "offset": 1})
+	if rollout.Counts != (outcome.Counts{Waiting: 1}) || rollout.Withdrawn != 1 || rollout.Total != 2 || rollout.Items[0].ID != first.ID {
+		t.Errorf("got %+v, want the withdrawn message apart from the dropped ones, and the first message at offset 1", rollout)
 	}
 	messages := must[api.Page[api.TrackedMessage]](w, "tracked", params{"filter": name, "limit": 1})
 	messages = must[api.Page[api.TrackedMessage]](w, "tracked", params{"filter": name, "cursor": messages.Next})

@@ -11,7 +11,7 @@ import { isProblem, readPieces, typeOf } from './stream.js'
  * @typedef {paths[P] extends { get: { responses: { 200: { content: { 'application/json': infer A } } } } } ? A : never} Answer
  */
 
-/** @typedef {{ status: number, title?: string, detail: string, hint?: string, field?: string }} Problem */
+/** @typedef {{ status: number, title?: string, detail: string, hint?: string, field?: string, command?: string }} Problem */
 /** @typedef {Record<string, string | number | boolean | null | undefined>} Params */
 
 /**

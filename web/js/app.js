@@ -343,7 +343,9 @@ const logIn = (who) =>
 
 /** @param {FormData} form */
 async function logInWith(form) {
-  useToken(String(form.get('token')).trim())
+  const text = String(form.get('token')).trim()
+  if (/^[!-~]+$/.test(text)) useToken(text)
+  else refused = 'This is not a token: it has a space, an invisible character or a letter that is not Latin.'
   await meet()
 }
 

@@ -68,16 +68,20 @@ test('a rollout and the page of a device say what became of commands', async (t)
     await click(page, 'a', 'Show recipients')
     await showsAll(
       page,
-      `${number(offline + 3)} All ${number(offline + 1)} Waiting 1 Acknowledged 1 Refused 0 Dropped`,
+      `${number(offline + 3)} All 1 Refused ${number(offline + 1)} Waiting 1 Acknowledged`,
+      'Command 2.0',
+      `Acknowledged 1 Recipients ${number(offline + 3)}`,
     )
+    await lists(page, 'tbody tr:nth-child(-n + 2) th', '<b>picky', 'good')
+    assert.ok(await page.$('.time-chart m-lines'))
     await looksRight(page, 'rollout')
   })
 
   await t.test('each number has its whole list', async () => {
-    await click(page, '.numbers button:nth-child(4)')
+    await click(page, '.numbers .is-rejected')
     await lists(page, 'tbody :is(th, .fate)', '<b>picky', 'Refused: Payload format invalid (0x99)')
     assert.deepEqual(await beyondKeyboard(page), [])
-    await click(page, '.numbers button:nth-child(2)')
+    await click(page, '.numbers .is-waiting')
     const waiting = [...sleepers, 'slow']
     for (let first = 0; first < waiting.length; first += 100) {
       if (first > 0) await click(page, 'button', 'Next')
@@ -85,10 +89,13 @@ test('a rollout and the page of a device say what became of commands', async (t)
     }
     await click(page, 'button', 'First')
     await lists(page, 'tbody th', ...waiting.slice(0, 100))
-    await click(page, 'button', 'Next')
+    await click(page, 'button', 'Last')
+    const last = Math.floor(offline / 100) * 100
+    await lists(page, 'tbody th', ...waiting.slice(last))
+    await page.reload()
     await click(page, 'button', 'Previous')
-    await lists(page, 'tbody th', ...waiting.slice(0, 100))
-    await page.locator('[type=search]').fill('slow')
+    await lists(page, 'tbody th', ...waiting.slice(last - 100, last))
+    await page.locator('[type=search]').fill('SLO')
     await lists(page, 'tbody tr', 'slow Waiting')
     await showsAll(page, `${number(offline + 1)} Waiting`)
   })
@@ -99,20 +106,21 @@ test('a rollout and the page of a device say what became of commands', async (t)
       page,
       `This removes ${number(offline)} waiting messages.`,
       'This deletes 1 retained copy',
+      `${topic} Keep the retained copies`,
       '1 message is already on the way',
     )
     await looksRight(page, 'rollout-withdraw')
     assert.equal((await ask('/outcomes')).counts.waiting, offline + 1)
     await click(page, 'dialog button', 'Withdraw')
     await notified(page, `Withdrew ${number(offline)} waiting messages. Deleted 1 retained copy.`)
-    await showsAll(page, `1 Waiting 1 Acknowledged 1 Refused ${number(offline)} Dropped`)
+    await showsAll(page, `1 Refused ${number(offline)} Withdrawn 1 Waiting 1 Acknowledged`)
     assert.deepEqual((await ask('/retained?filter=pumps/%23')).items, [])
   })
 
   await t.test('the view updates by itself', async () => {
     await slow.end()
     await ask('/sessions/slow', 'DELETE')
-    await showsAll(page, '0 Waiting', `${number(offline + 1)} Dropped`)
+    await showsAll(page, `1 Dropped ${number(offline)} Withdrawn 0 Waiting`)
     await click(page, 'button', 'Withdraw the rest…')
     await notified(page, 'Nothing waits in a queue.')
   })
@@ -120,10 +128,16 @@ test('a rollout and the page of a device say what became of commands', async (t)
   await t.test('the page of a device says which of two commands was withdrawn', async () => {
     await openView(page, 'device', `name=${sleepers[0]}`)
     await publish(page, topic, '<u>2.1')
-    await lists(page, '.activity .sent', `Command ${topic} <u>2.1 Waiting`, `Command ${topic} 2.0 Withdrawn`)
+    await lists(
+      page,
+      '.activity .sent',
+      `Command from owner (API) ${topic} <u>2.1 Waiting`,
+      `Command from owner (API) ${topic} 2.0 Withdrawn`,
+    )
+    await showsAll(page, `Published to ${topic} Waiting`)
     await looksRight(page, 'rollout-device')
     await click(page, '.activity a', 'Withdrawn')
-    await showsAll(page, `${number(offline + 1)} Dropped`)
+    await showsAll(page, `${number(offline)} Withdrawn`)
   })
 
   await t.test('a refused command is not called delivered, tracked or not', async () => {
@@ -132,9 +146,9 @@ test('a rollout and the page of a device say what became of commands', async (t)
     await lists(
       page,
       '.activity .sent',
-      'Command pumps/set stop Outcome unknown',
-      `Command ${topic} <u>2.1 Refused: Payload format invalid (0x99)`,
-      `Command ${topic} 2.0 Refused: Payload format invalid (0x99)`,
+      'Command from owner (API) pumps/set stop Outcome unknown',
+      `Command from owner (API) ${topic} <u>2.1 Refused: Payload format invalid (0x99)`,
+      `Command from owner (API) ${topic} 2.0 Refused: Payload format invalid (0x99)`,
     )
     await showsAll(page, '1 message refused by the device: pumps/set')
     await looksRight(page, 'rollout-refused')
@@ -155,10 +169,57 @@ test('a rollout and the page of a device say what became of commands', async (t)
     await page.waitForSelector('.field-error')
     await page.locator('[name=filter]').fill('pumps/+')
     await click(page, 'button', 'Show rollout')
-    await showsAll(page, `${number(offline)} Waiting 2 Acknowledged 2 Refused`)
-    await click(page, '.numbers button:nth-child(4)')
+    await showsAll(page, '2 Refused', `${number(offline)} Waiting 2 Acknowledged`, 'Last command <u>2.1')
+    await click(page, '.numbers .is-rejected')
     await lists(page, 'tbody td a', topic, topic)
     await looksRight(page, 'rollout-filter')
+  })
+})
+
+test('the page of a device says what became of a message for that device', async (t) => {
+  const program = await Program.start(undefined)
+  const page = await visit(t, program)
+  const ask = asker(page)
+  const lamp = await connect(program.mqtt, 'lamp', { keep: 3600 })
+  t.after(() => lamp.socket.destroy())
+  await lamp.subscribe('lamp/set', 1)
+  lamp.answerWith(0)
+  await ask('/clients/viewer/subscriptions', 'POST', { filter: '#', qos: 1, create: true })
+  await openView(page, 'device', 'id=lamp')
+
+  await t.test('other recipients do not count', async () => {
+    await publish(page, 'lamp/set', 'on')
+    await showsAll(page, 'Published to lamp/set Acknowledged Show')
+    await publish(page, 'lamb/set', 'on')
+    await showsAll(page, 'This device was no recipient: it has no subscription that matches the topic.')
+  })
+
+  await t.test('the dialog waits for a response', async () => {
+    await click(page, 'button', 'Send a message…')
+    await page.select('dialog [name=expiry]', '60')
+    await page.locator('dialog [name=response_topic]').fill('lamp/state')
+    await looksRight(page, 'publish-request')
+    await click(page, 'dialog button', 'Publish')
+    await until('the response is shown', async () => {
+      lamp.publish('lamp/state', '<i>lit')
+      return (await textOf(page)).includes('Response: <i>lit')
+    })
+  })
+
+  await t.test('the outcome does not follow to another device', async () => {
+    await openView(page, 'device', 'id=viewer')
+    await showsAll(page, 'viewer')
+    await lists(page, '.last-sent')
+  })
+
+  await t.test('after a lost answer, the dialog says that the message may have gone out', async () => {
+    await page.evaluate(() => {
+      const { fetch } = window
+      window.fetch = (url, init) =>
+        String(url).endsWith('/publish') ? Promise.reject(new Error()) : fetch(url, init)
+    })
+    await publish(page, 'lamp/set', 'off')
+    await showsAll(page, 'The message may have gone out.')
   })
 })
 

@@ -15,6 +15,8 @@ type Selection struct {
 	Filter string // a topic filter; empty: any topic
 	// Topics has the only topics that may be selected, unless it is nil.
 	Topics map[string]bool
+	// SparesRetained makes a withdrawal keep the retained copies.
+	SparesRetained bool
 }
 
 // HasTopic reports whether the selection allows a topic.
@@ -148,6 +150,32 @@ func (l *Ledger) Summaries(s Selection, before ID, limit int) (all []Summary) {
 		return len(all) < limit
 	})
 	return all
+}
+
+// Entered is a row with its message.
+type Entered struct {
+	Recipient
+	Head   *Head // its ID, topic, time, sender and correlation data never change
+	Closed int64 // in Unix milliseconds; meaningless while the row waits
+}
+
+// Outcome returns the row as users see it.
+func (r Entered) Outcome() Outcome { return r.Head.outcome(r.Client, r.Fate, r.Closed) }
+
+// Visit calls f for each row of the selected messages, the newest message first, and returns a page without items. The
+// ledger is locked during each call.
+func (l *Ledger) Visit(s Selection, f func(Entered)) (p Page) {
+	l.each(s, func(m *message) bool {
+		p.Messages++
+		p.Counts.add(m.counts)
+		p.Incomplete = p.Incomplete || !m.isComplete()
+		for _, r := range m.rows {
+			f(Entered{Recipient{r.client, r.visibleFate()}, &m.Head, r.closed})
+		}
+		return true
+	})
+	p.Incomplete = p.Incomplete || (s.ID == ID{} && l.hasSpent())
+	return p
 }
 
 // TopicsOf returns the topics of the selected messages.

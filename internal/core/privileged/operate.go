@@ -38,6 +38,8 @@ type Operator interface {
 	// WithdrawTracked deletes the retained copies of the selected messages, and drops them from all queues. When it
 	// returns without an error, the change is durable. A dry run only counts.
 	WithdrawTracked(ctx context.Context, s outcome.Selection, dryRun bool) (outcome.Withdrawal, error)
+	// RetainedTracked returns the sorted topics whose retained copies WithdrawTracked would delete.
+	RetainedTracked(s outcome.Selection) (topics []string)
 
 	// Withdraw drops the selected messages that wait for a client at the time of the call, and keeps the session. When
 	// it returns without an error, the change is durable.

@@ -111,6 +111,29 @@ func TestLimitsFollowTheUsers(t *testing.T) {
 	b.play(c, "=")
 }
 
+func TestStandingsRevealUsersOnlyToAdministrators(t *testing.T) {
+	c := probe.Check{Subscribe: "c/+", Field: []string{"t"}, Role: []string{"cold"}, AboveAttribute: "max"}
+	b, _ := newFleetBench(t, c)
+	b.play(c, `
+		c/chiller {"t":5}
+		c/freezer {"t":-4}
+		c/oven {"t":400}
+		= freezer: t is -4, above its max`)
+	for mayReadUsers, want := range map[bool]string{true: "freezer alert -4 -15, chiller ok 5 8", false: "freezer alert -4"} {
+		var got []string
+		for _, s := range b.Standings(mayReadUsers).All {
+			line := s.Device + " " + s.State + " " + s.Value
+			if s.Above != nil {
+				line += " " + number(*s.Above)
+			}
+			got = append(got, line)
+		}
+		if strings.Join(got, ", ") != want {
+			t.Errorf("got %q, want %s", got, want)
+		}
+	}
+}
+
 func TestDevicesWithoutALimitAreNamed(t *testing.T) {
 	c := probe.Check{Subscribe: "c/+", Field: []string{"t"}, AboveAttribute: "max"}
 	b, users := newFleetBench(t, c)

@@ -17,12 +17,13 @@ import (
 // A rule hears each message while it listens. This file decides what counts of the time before: the current values of
 // its own broker, and the retained copies that any broker sends to a new subscription.
 
-// Known is the newest value that a broker has of a quantity, apart from its retained messages.
+// Known is the newest value that a broker has of a quantity.
 type Known struct {
 	reading.Reading
 	At           time.Time
 	MayBeOld     bool // the broker does not hear all messages of the topic
 	OnlyRetained bool // it is older than the history, and later messages may have been forgotten
+	IsCopy       bool // it comes from a retained message, which a rule gets by subscribing
 	Imported     bool // only another broker has received it, so its retained copy must raise no alert
 }
 
@@ -223,7 +224,7 @@ func (r *run) catchUp(now time.Time) {
 	if !ready || x.heard == nil {
 		return
 	}
-	for _, v := range known {
+	for _, v := range slices.DeleteFunc(known, func(v Known) bool { return v.IsCopy }) {
 		key := keyOf(v.Quantity)
 		if verdict := r.judgeOwn(&v.Reading, ""); verdict >= good && !v.MayBeOld && !v.Imported && !x.heard[key] {
 			x.noteNewer(key, verdict == bad)

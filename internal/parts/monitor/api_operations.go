@@ -20,6 +20,8 @@ func (a *API) operations() []api.Operation {
 		monitorOp(a, "probes", get, "/monitor/probes", api.Read, "List the monitor's probes, and their state at each location.", probes),
 		monitorOp(a, "probe", get, "/monitor/probes/{probe}", api.Read,
 			"Show a probe's settings, its alerts, and its state at each location.", probeDetails),
+		monitorOp(a, "rule-values", get, "/monitor/probes/{probe}/values", api.Read,
+			"List the last value of each device that a rule checks, the worst first.", ruleValues),
 		monitorOp(a, "figures", get, "/monitor/figures", api.Read,
 			"Show probe statistics for a period: availability and percentiles by phase.", figures),
 		monitorOp(a, "timeline", get, "/monitor/timeline", api.Read,

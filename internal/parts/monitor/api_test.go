@@ -221,6 +221,9 @@ func TestMonitorOperations(t *testing.T) {
 	must[api.Page[AgentInfo]](w, "agents", nil)
 	must[api.Page[DeviceInfo]](w, "devices", nil) // see devices_test.go
 	must[LateDevices](w, "late-devices", nil)
+	if _, err := call[RuleValues](w, "rule-values", map[string]any{"probe": "good"}); apitest.Status(err) != http.StatusNotFound {
+		t.Errorf("a probe that is no rule has values: %v", err)
+	}
 	unknown := map[string]any{"probe": "good", "device": "a/b"}
 	if _, err := call[ForgottenDevice](w, "forget-device", unknown); apitest.Status(err) != http.StatusNotFound {
 		t.Errorf("an unknown device is forgotten: %v", err)
@@ -267,7 +270,9 @@ func TestMonitorOperations(t *testing.T) {
 	if o := must[api.Page[ObjectiveInfo]](w, "objectives", nil).Items[0]; o.Good != nil || o.Left != nil || o.Burn != nil {
 		t.Errorf("without runs the objective is %+v, want no figures", o)
 	}
-	w.Tried(func(o api.Operation) bool { return strings.HasPrefix(o.Path, "/monitor/") && !ofWatchlist(o) })
+	w.Tried(func(o api.Operation) bool {
+		return strings.HasPrefix(o.Path, "/monitor/") && !ofWatchlist(o) && o.Name != "rule-values" // the tests of the web UI have it
+	})
 }
 
 // Without a broker there are the monitor's operations, and no others.

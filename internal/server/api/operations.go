@@ -61,6 +61,8 @@ func Operations() []Operation {
 			"List what became of tracked messages for each recipient, newest message first.", outcomes).With(ForUsers),
 		Op("tracked", get, "/outcomes/messages", Read,
 			"List tracked messages, newest first, with the number of recipients in each state.", trackedMessages).With(ForUsers),
+		Op("rollout", get, "/outcomes/rollout", Read,
+			"Show how far tracked messages have come: the counts, the acknowledgements over time, and the recipients.", rollout),
 		Op("withdraw-tracked", del, "/outcomes/waiting", Operate,
 			"Remove tracked messages from all clients' queues, and delete their retained copies. Messages that were already sent stay.",
 			withdrawTracked).With(Slow | Strict | ForUsers),

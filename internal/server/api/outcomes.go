@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/core/outcome"
 	"github.com/myelin-mqtt/myelin/internal/core/privileged"
@@ -161,7 +162,8 @@ func trackedMessages(ctx context.Context, s *Server, in *trackedIn) (page Page[T
 
 type withdrawTrackedIn struct {
 	Tracked
-	DryRun bool `query:"dry_run" doc:"Only show what would be withdrawn."`
+	DryRun       bool `query:"dry_run" doc:"Only show what would be withdrawn."`
+	KeepRetained bool `query:"keep_retained" doc:"Keep the retained copies, so that later subscribers still get them."`
 }
 
 // WithdrawnTracked counts the recipients from which tracked messages were withdrawn, or would be in a dry run.
@@ -172,7 +174,12 @@ type WithdrawnTracked struct {
 	Retained  int  `json:"retained" doc:"Retained copies that were deleted. Subscribers get no empty message."`
 	Untracked int  `json:"untracked,omitempty" doc:"Recipients that had used up their share of the outcomes. The message stays in their queues."`
 	DryRun    bool `json:"dry_run" doc:"Nothing was changed."`
+
+	RetainedTopics []string `json:"retained_topics,omitempty" doc:"In a dry run, the topics of the first 1000 retained copies."`
 }
+
+// maxRetainedTopics limits WithdrawnTracked.RetainedTopics.
+const maxRetainedTopics = 1000
 
 func withdrawTracked(ctx context.Context, s *Server, in *withdrawTrackedIn) (WithdrawnTracked, error) {
 	if in.ID == "" && in.Filter == "" {
@@ -185,13 +192,19 @@ func withdrawTracked(ctx context.Context, s *Server, in *withdrawTrackedIn) (Wit
 	if err != nil {
 		return WithdrawnTracked{}, err
 	}
+	selection.SparesRetained = in.KeepRetained
 	w, err := privileged.Of(s.o.Broker).WithdrawTracked(ctx, selection, in.DryRun)
 	if err == nil && w == (outcome.Withdrawal{}) {
 		_, _, err = in.ledger(ctx, s) // the ID may be unknown
 	}
-	return WithdrawnTracked{
+	out := WithdrawnTracked{
 		Count: w.Count, Underway: w.Underway, Uncertain: w.Uncertain, Retained: w.Retained, Untracked: w.Untracked, DryRun: in.DryRun,
-	}, err
+	}
+	if in.DryRun && w.Retained > 0 {
+		topics := privileged.Of(s.o.Broker).RetainedTracked(selection)
+		out.RetainedTopics = topics[:min(len(topics), maxRetainedTopics)]
+	}
+	return out, err
 }
 
 // Text formats the result for a terminal.
@@ -213,6 +226,9 @@ func (w WithdrawnTracked) Text() string {
 	}
 	if w.Retained > 0 {
 		fmt.Fprintf(&text, "%s %s.\n", deleted, phrase.Plural(w.Retained, "retained copy", "retained copies"))
+	}
+	for _, name := range w.RetainedTopics {
+		fmt.Fprintf(&text, "  %s\n", fault.Quote(name))
 	}
 	if w.Underway > 0 {
 		fmt.Fprintf(&text, "%s already on the way, and cannot be withdrawn.\n", phrase.Plural(w.Underway, "message is", "messages are"))

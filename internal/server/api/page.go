@@ -34,6 +34,29 @@ func (p Paging) Check() error {
 	return nil
 }
 
+// Window contains the parameters of a list that is sorted anew for each request, so that any page can be asked for.
+type Window struct {
+	Limit  int `query:"limit" def:"100" doc:"Maximum number of results, 1 to 1000."`
+	Offset int `query:"offset" doc:"Number of results to skip."`
+}
+
+// Check returns a Problem if a parameter is out of range.
+func (w Window) Check() error {
+	const maxOffset = 100_000_000
+	if w.Offset < 0 || w.Offset > maxOffset {
+		return BadRequest("offset: must be 0 to 100000000", "")
+	}
+	if w.Limit < 1 || w.Limit > 1000 {
+		return BadRequest("limit: must be 1 to 1000", "use the offset for more")
+	}
+	return nil
+}
+
+// WindowOf returns the part of a list that a window shows.
+func WindowOf[T any](w Window, all []T) []T {
+	return all[min(w.Offset, len(all)):min(w.Offset+w.Limit, len(all))]
+}
+
 // ErrCursor is the problem for a cursor that cannot be read.
 var ErrCursor = BadRequest("cursor: it belongs to another list", "start without a cursor")
 

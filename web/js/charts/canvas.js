@@ -1,7 +1,7 @@
 import { themeChanged } from '../parts/theme.js'
 
 // The tokens that charts use are registered as colours. Otherwise getComputedStyle would return light-dark().
-const colors = ['paper', 'line', 'edge', 'ink', 'ink-2', 'data', 'calm', 'warn', 'warn-soft', 'fail']
+const colors = ['paper', 'line', 'edge', 'ink', 'ink-2', 'data', 'calm', 'ok', 'warn', 'warn-soft', 'fail']
 const phases = ['dns', 'tcp', 'tls', 'connect', 'subscribe', 'publish', 'delivery', 'disconnect']
 for (const name of [...colors, ...phases])
   CSS.registerProperty({ name: `--${name}`, syntax: '<color>', inherits: true, initialValue: 'gray' })

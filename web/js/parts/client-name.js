@@ -1,5 +1,7 @@
 // A client goes by the name of its device, because many client IDs are random.
 import { address } from '../api.js'
+import { h } from '../dom.js'
+import { name } from '../format.js'
 import { clientLink } from './links.js'
 import { ask, every } from './question.js'
 
@@ -16,5 +18,10 @@ export function clientName(page, id) {
   return list?.items?.find((it) => it.client_id === id)?.name ?? id
 }
 
-/** @param {Page} page @param {string} id of a client */
-export const namedClientLink = (page, id) => clientLink(page, id, clientName(page, id))
+/** Leads to the device or the forward with a client ID. A caller of the API has no page. @param {Page} page @param {string} id */
+export function namedClientLink(page, id) {
+  const [, prefix, rest] = /^(\$api\/|\$forward\/|\$(?=leaf$))(.*)$/s.exec(id) ?? []
+  if (!prefix) return clientLink(page, id, clientName(page, id))
+  if (prefix === '$api/') return h('span.name', `${name(rest)} (API)`)
+  return h('a.name', { href: page.link('forwards') }, `${name(rest)} (forward)`)
+}

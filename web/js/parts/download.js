@@ -49,7 +49,8 @@ export async function download(page, path, file) {
 }
 
 /** Saves a text. A table begins with a byte-order mark, by which Excel knows UTF-8. @param {string} text @param {string} file */
-export const saveText = (text, file) => save(new Blob(file.endsWith('.csv') ? ['\ufeff', text] : [text]), file)
+export const saveText = (text, file) =>
+  save(new Blob(file.endsWith('.csv') ? ['\ufeff', text] : [text]), file)
 
 /** @param {Blob} content @param {string} file its name */
 export function save(content, file) {

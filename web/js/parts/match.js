@@ -11,7 +11,7 @@ import { deviceLink } from './links.js'
 /** @import { Page } from '../view.js' */
 /** @typedef {NonNullable<Problem['matches']>[number]} Match */
 
-/** Leads to the device of a match, or to its topic if no listed device sends there. @param {Match} it @param {Page} page */
+/** Leads to the device of a match, or to its topic if no listed device sends there. @param {Pick<Match, 'device' | 'device_id' | 'topic'>} it @param {Page} page */
 export const matchLink = ({ device, device_id: id, topic }, page) =>
   id
     ? deviceLink(page, { id, name: device })
@@ -21,7 +21,7 @@ export const matchLink = ({ device, device_id: id, topic }, page) =>
 export const matchWords = (it) => h('span.name', name(it.text, 300))
 
 /** "freezer: Temperature is -9.5 °C, above -15". @param {Match} it @param {Page} page */
-export const matchText = (it, page) => [matchLink(it, page), ': ', matchWords(it)]
+const matchText = (it, page) => [matchLink(it, page), ': ', matchWords(it)]
 
 /**
  * Lists the first matches, one on each line, and counts the rest.
@@ -73,10 +73,11 @@ export const forgetMatch = (probe, device, page) =>
  * @param {string} effect what no longer raises an alert
  * @param {Page} page
  * @param {() => void} [then]
+ * @param {typeof linkButton} [control]
  */
-export const removeRule = (rule, effect, page, then) =>
+export const removeRule = (rule, effect, page, then, control = linkButton) =>
   page.may('admin') &&
-  linkButton('Remove…', () =>
+  control('Remove…', () =>
     remove(page, {
       what: 'the rule',
       effect: effect + leavesStatusPage(rule),

@@ -4,8 +4,8 @@ import { count } from '../format.js'
 import { shape } from './state.js'
 
 /** @import { Answer } from '../api.js' */
-/** @typedef {Answer<'/outcomes'>['counts']} Counts */
-/** @typedef {keyof Counts} State */
+/** @typedef {keyof Answer<'/outcomes'>['counts'] | 'withdrawn'} State */
+/** @typedef {Partial<Record<State, number>>} Counts */
 /** @typedef {{ state?: string, reason?: string, code?: number, uncertain?: boolean, retained?: boolean }} Fate */
 
 /** The label and the shape of each state, in the order in which they are shown. */
@@ -14,11 +14,12 @@ export const states = /** @type {const} */ ({
   acknowledged: { label: 'Acknowledged', shape: 'ok' },
   rejected: { label: 'Refused', shape: 'failing' },
   dropped: { label: 'Dropped', shape: 'warning' },
+  withdrawn: { label: 'Withdrawn', shape: 'silent' },
   sent: { label: 'Sent with QoS 0', shape: 'offline' },
   unmatched: { label: 'No recipient', shape: 'warning' },
 })
 
-export const stateNames = /** @type {State[]} */ (Object.keys(states))
+const stateNames = /** @type {State[]} */ (Object.keys(states))
 
 /** The error codes that a PUBACK or PUBREC can have. @type {Record<number, string>} */
 const errorCodes = {
@@ -34,20 +35,28 @@ const errorCodes = {
 /** @param {number} code */
 const errorName = (code) => `${errorCodes[code] ?? 'Unknown reason'} (0x${code.toString(16).toUpperCase()})`
 
+/** @param {Fate} it @returns {State | undefined} */
+function stateIn({ state, reason }) {
+  if (reason === 'untracked') return undefined // it may still be queued
+  if (reason === 'withdrawn' || reason === 'replaced') return 'withdrawn'
+  return stateNames.find((one) => one === state)
+}
+
 /** @param {Fate} it */
-function wordsFor({ state, reason, code, uncertain, retained }) {
-  const known = stateNames.find((one) => one === state)
+function wordsFor(it) {
+  const { reason, code, uncertain, retained } = it
+  const known = stateIn(it)
   if (!known) return 'Outcome unknown'
   const why = code ? errorName(code) : reason
   let words = why ? `${states[known].label}: ${why}` : states[known].label
-  if (reason === 'withdrawn') words = 'Withdrawn'
+  if (known === 'withdrawn') words = reason === 'replaced' ? 'Replaced by a newer message' : 'Withdrawn'
   if (uncertain) return `${words}, but it may have arrived`
   return retained ? `${words}, but retained for later subscribers` : words
 }
 
 /** What became of a message for one recipient. @param {Fate} it */
 export function fate(it) {
-  const known = stateNames.find((one) => one === it.state)
+  const known = stateIn(it)
   return h(
     'span.fate',
     { class: !known && 'soft' },
@@ -64,7 +73,10 @@ function counted(state, n) {
 
 /** The states that have recipients, such as "2 waiting, 5 acknowledged". @param {Counts} counts */
 export function tally(counts) {
-  const some = stateNames.filter((state) => counts[state] > 0)
+  const some = stateNames.filter((state) => counts[state])
   if (!some.length) return h('span.soft', 'No outcome yet')
-  return some.map((state) => [h('span.fate', shape(states[state].shape), counted(state, counts[state])), ' '])
+  return some.map((state) => [
+    h('span.fate', shape(states[state].shape), counted(state, counts[state] ?? 0)),
+    ' ',
+  ])
 }

@@ -9,11 +9,21 @@ import { rememberSent } from './last-sent.js'
 
 /** @import { Answer, Problem } from '../api.js' */
 /** @import { Content } from '../dom.js' */
+/** @import { components } from '../openapi.js' */
 /** @import { Page } from '../view.js' */
-/** @typedef {{ topic: string, payload: string, qos: number, retain: boolean }} Message */
+/** @typedef {{ topic: string, payload: string, qos: number, retain: boolean, expiry?: number }} Message */
+/** @typedef {{ device?: string, track: boolean, responseTopic: string }} Delivery device: the ID of the addressee */
 
 const key = 'myelin-published'
 const levels = { 0: '0: at most once', 1: '1: at least once', 2: '2: exactly once' }
+const expiries = {
+  0: 'Never',
+  60: 'After 1 minute',
+  900: 'After 15 minutes',
+  3600: 'After 1 hour',
+  86400: 'After 1 day',
+  604800: 'After 1 week',
+}
 const most = 6 // messages that are remembered
 const longest = 2000 // characters of a payload that is remembered
 
@@ -77,12 +87,12 @@ async function bodyOf(message) {
  * so the message then goes untracked, and the answer has a warning.
  *
  * @param {object} body
- * @param {boolean} track
- * @returns {Promise<{ sent: number, queued: number, id?: string, warning?: string }>}
+ * @param {Delivery} how
+ * @returns {Promise<components['schemas']['Published'] & { warning?: string }>}
  */
-async function post(body, track) {
+async function post(body, { track, device }) {
   try {
-    return await send('POST', '/publish', { ...body, track })
+    return await send('POST', '/publish', { ...body, track, ...(track && device && { to: [device] }) })
   } catch (error) {
     const { status, field, detail } = /** @type {Problem} */ (error)
     if (status !== 409 || field !== 'track') throw error
@@ -90,17 +100,46 @@ async function post(body, track) {
   }
 }
 
-/** Publishes a message, and says who gets it. @param {Message} message @param {boolean} track @param {Page} page */
-async function deliver(message, track, page) {
+/** Publishes a message, and says who gets it. @param {Message} message @param {Delivery} how @param {Page} page */
+async function deliver(message, how, page) {
+  const { topic } = message
+  const { device, responseTopic } = how
   const body = await bodyOf(message)
-  const answer = await post(body, track)
   const isPlain = body === message
+  let result = 'The device has responded.'
+  if (responseTopic) {
+    /** @type {{ id: string, payload?: string, payload_base64?: string }} */
+    const answer = await send('POST', '/request', {
+      ...body,
+      response_topic: responseTopic,
+      to: device && [device],
+    })
+    rememberSent(
+      { topic, device, id: answer.id, response: answer.payload ?? `${answer.payload_base64} (base64)` },
+      page,
+    )
+  } else {
+    const answer = await post(body, how)
+    const absence = answer.no_recipients?.[0].why
+    rememberSent({ topic, device, id: answer.id, warning: answer.warning, absence }, page)
+    result = absence ? 'This device was no recipient.' : reach(answer)
+  }
   if (isPlain) remember(message)
-  rememberSent({ topic: message.topic, id: answer.id, warning: answer.warning }, page)
-  page.say(
-    `${isPlain ? 'Published' : 'Encrypted and published'} to ${name(message.topic, 60)}. ${reach(answer)}`,
-  )
+  page.say(`${isPlain ? 'Published' : 'Encrypted and published'} to ${name(topic, 60)}. ${result}`)
 }
+
+/** Whether the answer was lost, or the device's response. @param {Problem} problem */
+const isDoubtful = ({ status, command }) =>
+  command ? command === 'may have run' : [0, 502, 504].includes(status)
+
+/** @param {Problem} problem why it is unknown what has become of a message */
+const doubt = (problem) =>
+  h(
+    'p',
+    h('b', 'The message may have gone out. '),
+    withCode(asSentence(explain(problem))),
+    ' Check before you publish it again.',
+  )
 
 /**
  * Opens a dialog to publish a tracked message. The view shows its outcome with lastSent. The browser remembers recent
@@ -108,12 +147,13 @@ async function deliver(message, track, page) {
  *
  * @param {Page} page
  * @param {string} topic
+ * @param {string} [device] the ID of the device that the message is for
  */
-export function publish(page, topic) {
+export function publish(page, topic, device) {
   /** @type {Message} */
   let message = (!topic && last()[0]) || { topic, payload: '', qos: 1, retain: false }
   let version = 0 // incrementing it refills the form
-  /** @type {{ deletion?: Content, untracked?: Content }} they apply until the message is edited */
+  /** @type {{ deletion?: Content, untracked?: Content, doubt?: Content }} they apply until the message is edited */
   let questions = {}
   /** @param {typeof questions} next */
   function ask(next) {
@@ -145,6 +185,19 @@ export function publish(page, topic) {
           h('textarea.mono', { name: 'payload', rows: 4, value: message.payload, spellcheck: false }),
         ),
         field('Quality of service', select(levels, { name: 'qos', value: String(message.qos) })),
+        field(
+          'Expires if not delivered',
+          select(expiries, { name: 'expiry', value: String(message.expiry ?? 0) }),
+        ),
+        field(
+          'Wait up to 10 seconds for a response on',
+          h('input.mono', {
+            name: 'response_topic',
+            autocomplete: 'off',
+            spellcheck: false,
+            placeholder: 'Optional topic',
+          }),
+        ),
         checkbox(' Retain for future subscribers', { name: 'retain', checked: message.retain }),
       ),
       Object.entries(questions).map(([key, it]) => it && h('div.caution', { key, role: 'alert' }, it)),
@@ -171,19 +224,22 @@ export function publish(page, topic) {
         payload: String(form.get('payload')).replaceAll('\r\n', '\n'),
         qos: Number(form.get('qos')),
         retain: form.has('retain'),
+        expiry: Number(form.get('expiry')) || undefined,
       }
       if (message.retain && !message.payload && !form.has('delete')) {
         ask({ ...questions, deletion: await deletionWarning(message.topic) })
         if (questions.deletion) return false
       }
       try {
-        await deliver(message, !form.has('untracked'), page)
+        const responseTopic = String(form.get('response_topic'))
+        await deliver(message, { device, track: !form.has('untracked'), responseTopic }, page)
         return true
       } catch (error) {
         const problem = /** @type {Problem | Error} */ (error)
         if (problem instanceof Error)
           page.say(problem.message) // the payload could not be encrypted
         else if (problem.field === 'track') ask({ ...questions, untracked: untrackedOffer(problem) })
+        else if (isDoubtful(problem)) ask({ ...questions, doubt: doubt(problem) })
         else page.report(problem)
         return false
       }

@@ -29,7 +29,7 @@ export function actions({ device, client, id, user }, page) {
   return [
     operate &&
       device &&
-      button('Send a message…', () => publish(page, commandTopic(device)), { key: 'send' }),
+      button('Send a message…', () => publish(page, commandTopic(device), device.id), { key: 'send' }),
     menu('More', [
       device && id !== undefined && ['Connection details', () => page.choose({ details: 1 })],
       page.may('admin') && watched && ['Watch packets', () => (location.hash = page.link('wire', watched))],
@@ -41,10 +41,15 @@ export function actions({ device, client, id, user }, page) {
   ]
 }
 
+/** What all devices of a kind subscribe to. A message there would reach every one of them. */
+const sharedFilters =
+  /^(esphome\/(discover|ping\/)|cmnd\/tasmotas\/|shellies\/command$|homeassistant\/status$)/
+
 /** Suggests a topic, or a topic prefix, for sending a command to the device. @param {Device} it */
 function commandTopic(it) {
   if (it.type === 'zigbee') return `${it.topic}/set`
-  const filter = it.subscriptions[0]?.filter ?? it.settings?.subscribe?.[0] ?? `${it.name}/`
+  const own = it.subscriptions.filter(({ filter }) => !sharedFilters.test(filter))
+  const filter = own[0]?.filter ?? it.settings?.subscribe?.[0] ?? `${it.name}/`
   return filter.replace(/^\$share\/[^/]+\//, '').replace(/[+#].*/s, '')
 }
 

@@ -138,7 +138,7 @@ function listed(it, user, found, answers, page) {
   if (!page.has('broker')) return [top, h('div.alone', probes)]
   return [
     top,
-    lastSent(answers, page),
+    lastSent(answers, page, it.id),
     faultNotes(answers, page.now),
     it.problems?.map((one, i) => problem(one, i, it, user, page)),
     it.incomplete && h('p.note', { key: 'incomplete' }, withCode(asSentence(name(it.incomplete, 300)))),

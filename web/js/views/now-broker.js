@@ -138,7 +138,9 @@ export function brokerColumn({ listeners, history, state, forwards, nodes, named
 /** @param {Probe[]} probes */
 function passing(probes) {
   const known = probes.filter((it) => it.state !== 'new')
-  const fine = known.filter((it) => it.state === 'ok' && it.places.every(({ health }) => health !== 'alerting'))
+  const fine = known.filter(
+    (it) => it.state === 'ok' && it.places.every(({ health }) => health !== 'alerting'),
+  )
   return known.length ? share(fine.length, known.length, 'passing') : 'No result yet'
 }
 

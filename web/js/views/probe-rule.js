@@ -1,19 +1,18 @@
-// The page of a rule on a value: its state, and the devices that match it or have matched it.
+// The page of a rule on a value: its state, and its events.
 import { get, maybe } from '../api.js'
 import { h } from '../dom.js'
-import { age, asSentence, count, name, plural } from '../format.js'
-import { linkButton } from '../parts/controls.js'
+import { asSentence, name, plural } from '../format.js'
+import { button } from '../parts/controls.js'
 import { head, section } from '../parts/head.js'
 import { toProbes } from '../parts/links.js'
-import { forgetMatch, matchText, removeRule } from '../parts/match.js'
+import { removeRule, someMatches } from '../parts/match.js'
 import { pager } from '../parts/pager.js'
 import { probeTitle, realName } from '../parts/probe-name.js'
 import { told } from '../parts/problem.js'
 import { silenceRule } from '../parts/silence.js'
 import { mark, state, stateOf } from '../parts/state.js'
-import { plainTable, tableRow } from '../parts/table.js'
 import { time } from '../parts/time.js'
-import { editProbe } from './probe-stored.js'
+import { editProbe, statusSwitch } from './probe-stored.js'
 
 /** @import { Answer } from '../api.js' */
 /** @import { Problem } from '../concerns.js' */
@@ -49,50 +48,28 @@ export function ruleState({ health, health_reason: doubt = '', matching = 0 }, p
  */
 export function rule(it, problem, stored, silenced, page) {
   const leave = () => (location.hash = page.link('probes'))
-  const heading = head(probeTitle(it.probe), {
-    path: [toProbes(page)],
-    lead: [
-      ruleState(it, problem),
-      h('code.name', name(it.subscribe ?? '')),
-      it.checked ? h('span', `${plural(it.checked, 'device')} checked`) : null,
-    ],
-    actions: [
-      page.may('operate') && linkButton('Silence…', () => silenceRule(page, it.probe)),
-      editProbe(stored, page, linkButton),
-      stored && removeRule(stored, 'The rule will no longer raise alerts for any device.', page, leave),
-    ],
-  })
-  const top = [heading, realName(it.probe, 'In commands, this rule'), silenced]
-  if (!problem) return top
-  if (!problem.matches) return [top, h('p.reason.name', asSentence(name(problem.cause, 400)))]
-  const more = (problem.matching ?? 0) - problem.matches.length
+  const effect = 'The rule will no longer raise alerts for any device.'
+  const cause = problem && (problem.matches ? it.problem : problem.cause)
   return [
-    top,
-    it.problem && h('p.reason.name', asSentence(name(it.problem, 400))),
-    h(
-      'section.matches',
-      h('h2', 'Alerts'),
-      plainTable(problem.matches, (match) =>
-        tableRow(
-          { key: JSON.stringify([match.topic, match.key ?? match.field]) },
-          [mark(stateOf('alert', problem.severity)), matchText(match, page)],
-          h('td.number', age(match.since, page.now)),
-          h('td.number', forgetMatch(it.probe, match.device, page)),
-        ),
-      ),
-      h(
-        'p.soft',
-        more > 0 && [
-          h(
-            'a',
-            { href: page.link('devices', { show: 'attention', probe: it.probe }) },
-            `And ${count(more)} more`,
-          ),
-          '. ',
-        ],
-        told(problem, page),
-      ),
-    ),
+    head(probeTitle(it.probe), {
+      path: [toProbes(page)],
+      lead: [
+        ruleState(it, problem),
+        h('code.name', name(it.subscribe ?? '')),
+        it.checked ? h('span', `${plural(it.checked, 'device')} checked`) : null,
+      ],
+      actions: [
+        page.may('operate') && button('Silence…', () => silenceRule(page, it.probe)),
+        editProbe(stored, page),
+        stored && removeRule(stored, effect, page, leave, button),
+      ],
+    }),
+    realName(it.probe, 'In commands, this rule'),
+    silenced,
+    stored?.public && statusSwitch(stored, page),
+    cause && h('p.reason.name', asSentence(name(cause, 400))),
+    problem?.matches &&
+      h('p.matches', someMatches(problem.matches, problem.matching ?? 0, page), told(problem, page)),
   ]
 }
 
@@ -116,9 +93,7 @@ export function earlierMatches(events, page) {
         h(
           'li',
           time(it.until ?? it.since ?? it.time, page.now),
-          mark(
-            { began: stateOf('alert', it.severity), recovered: stateOf('ok') }[it.state] ?? 'silent',
-          ),
+          mark({ began: stateOf('alert', it.severity), recovered: stateOf('ok') }[it.state] ?? 'silent'),
           h('span.name', name(it.text, 300)),
         ),
       ),

@@ -22,6 +22,7 @@ import { plainTable, tableRow } from '../parts/table.js'
 import { exact, time } from '../parts/time.js'
 import { view } from '../view.js'
 import { lateDevices, lateQuery } from './probe-late.js'
+import { checkedDevices, valuesQueries } from './probe-rule-values.js'
 import { earlierMatches, matchedQuery, rule } from './probe-rule.js'
 import { absentProbe, statusSwitch, storedActions } from './probe-stored.js'
 import { failureOf, outcome, reason, runDetails } from './run.js'
@@ -84,7 +85,11 @@ export default view({
       runs: maybe(get('/monitor/runs', { probe, limit: 8 })),
       events: maybe(get('/monitor/events', { probe, limit: 6 })),
       silences: maybe(get('/monitor/silences', { probe })),
-      ...(memory.isRule === true && { problems: concernQueries.problems, matched: matchedQuery(probe, at) }),
+      ...(memory.isRule === true && {
+        problems: concernQueries.problems,
+        matched: matchedQuery(probe, at),
+        ...valuesQueries(probe, at),
+      }),
       ...(memory.isBell === true && { watched: maybe(get('/devices', { probe, flat: true, limit: 1 })) }),
       ...(memory.hasDevices === true && { late: lateQuery(probe, at) }),
       ...(at.has('compare') && {
@@ -114,7 +119,13 @@ export default view({
     if (watched?.items.length) return void location.replace(deviceAddress(page, watched.items[0].id))
     if (isRule(it)) {
       const problem = problems?.items.find((one) => one.probe === it.probe)
-      return problems && [rule(it, problem, own, silenced, page), earlierMatches(answers.matched, page)]
+      return (
+        problems && [
+          rule(it, problem, own, silenced, page),
+          checkedDevices(it.probe, answers.values, problem?.severity, page),
+          earlierMatches(answers.matched, page),
+        ]
+      )
     }
     const usual = spanOf(day, slotsOf(day.groups[0], day.steps), page.now).label
     if (usual !== (page.memory.usual ?? wholeDay.label)) return void page.remember({ usual })

@@ -4,24 +4,29 @@ import { h } from '../dom.js'
 import { count, name } from '../format.js'
 import { namedClientLink } from '../parts/client-name.js'
 import { button, onSubmit } from '../parts/controls.js'
-import { head } from '../parts/head.js'
-import { fate, stateNames, states } from '../parts/outcome.js'
+import { head, section } from '../parts/head.js'
+import { fate, states } from '../parts/outcome.js'
+import { offsetPager } from '../parts/pager.js'
 import { searchField } from '../parts/search.js'
 import { shape } from '../parts/state.js'
 import { table, tableRow } from '../parts/table.js'
+import { point, timeChart } from '../parts/time-chart.js'
 import { time } from '../parts/time.js'
 import { view } from '../view.js'
+import { command } from './rollout-command.js'
 import { withdrawRest } from './rollout-withdraw.js'
 
 /** @import { Answer } from '../api.js' */
-/** @import { Counts, State } from '../parts/outcome.js' */
 /** @import { Page } from '../view.js' */
-/** @typedef {Answer<'/outcomes'>} Recipients */
+/** @typedef {Answer<'/outcomes/rollout'>} Rollout */
+/** @typedef {Answer<'/outcomes/messages'>['items'][number]} Message */
 /** @typedef {{ id?: string, filter?: string }} Selection */
 
 const perPage = 100
+/** The states of recipients, in the order of the bar. */
+const order = /** @type {const} */ (['rejected', 'dropped', 'withdrawn', 'waiting', 'sent', 'acknowledged'])
 /** These states are shown even without recipients. */
-const usualStates = ['waiting', 'acknowledged', 'rejected', 'dropped']
+const usualStates = ['rejected', 'waiting', 'acknowledged']
 
 /** @param {URLSearchParams} at @returns {Selection} */
 function selectionIn(at) {
@@ -34,14 +39,13 @@ export default view({
   style: ['access', 'rollout'],
   needs(at) {
     const selection = selectionIn(at)
-    const part = { state: at.get('state'), client: at.get('client'), cursor: at.get('cursor') }
+    const part = { state: at.get('state'), match: at.get('match'), offset: at.get('offset') }
     return {
       messages: get('/outcomes/messages', { ...selection, limit: 1 }),
-      whole: get('/outcomes', { ...selection, limit: 1 }), // the counts of the list follow the search
-      list: get('/outcomes', { ...selection, ...part, limit: perPage }),
+      rollout: get('/outcomes/rollout', { ...selection, ...part, limit: perPage }),
     }
   },
-  draw({ messages, whole, list }, page) {
+  draw({ messages, rollout }, page) {
     const selection = selectionIn(page.at)
     const [newest] = messages.items
     const topic = selection.filter ?? newest.topic
@@ -54,29 +58,37 @@ export default view({
           newest &&
           button('Withdraw the rest…', () => withdrawRest(selection, topic, page)),
       }),
-      numbers(whole.counts, page),
+      progress(rollout, page),
       h(
-        'form.search',
-        { role: 'search', submit: onSubmit() },
-        searchField(page, {
-          label: 'Find a recipient',
-          placeholder: 'Exact client ID',
-          filter: 'client',
-          also: { cursor: '' },
-        }),
+        'div.beside',
+        curve(rollout, page),
+        newest && section(selection.id ? 'Command' : 'Last command', command(newest, page)),
       ),
-      recipients(list, selection, page),
-      turns(list, page),
+      h(
+        'div.bar',
+        h('h2', 'Recipients'),
+        h(
+          'form.search',
+          { role: 'search', submit: onSubmit() },
+          searchField(page, {
+            label: 'Find a recipient',
+            placeholder: 'Device or client ID',
+            also: { offset: '' },
+          }),
+        ),
+      ),
+      recipients(rollout, selection, page),
+      offsetPager('recipients', { total: rollout.total, perPage }, page),
       h(
         'p.after.soft',
-        list.incomplete && 'Older outcomes have been deleted, so the list may be incomplete. ',
+        rollout.incomplete &&
+          'Older outcomes have been deleted, so the list and the curve may be incomplete. ',
+        'A device that was offline without a persistent session was no recipient, and is not listed. ',
         'An acknowledgement does not prove that a device has executed a command.',
       ),
     ]
   },
 })
-
-/** @typedef {Answer<'/outcomes/messages'>['items'][number]} Message */
 
 /** @param {Message} it @param {Page} page */
 const aboutMessage = (it, page) => [
@@ -95,33 +107,68 @@ const aboutFilter = (newest, page) =>
     ? h('span', 'All tracked messages on these topics. Last published ', time(newest.published, page.now))
     : 'No tracked message matches this filter.'
 
-/** The counts. Each is a button that chooses its list. @param {Counts} counts @param {Page} page */
-function numbers(counts, page) {
+/** @param {Rollout} it */
+const countsOf = ({ counts, withdrawn }) => ({ ...counts, withdrawn })
+
+/** @param {Rollout} it */
+const totalOf = (it) => order.reduce((sum, state) => sum + countsOf(it)[state], 0)
+
+/** A bar of the states, and their counts. Each count is a button that chooses its list. @param {Rollout} it @param {Page} page */
+function progress(it, page) {
+  const counts = countsOf(it)
   const chosen = page.at.get('state') ?? ''
-  /** @param {State | ''} state @param {number} n */
+  /** @param {(typeof order)[number] | ''} state @param {number} n */
   const number = (state, n) =>
     button(
       [h('b', count(n)), ' ', h('span', state ? [shape(states[state].shape), states[state].label] : 'All')],
-      () => page.choose({ state, cursor: '' }),
-      { key: `state ${state}`, ariaPressed: state === chosen },
+      () => page.choose({ state, offset: '' }),
+      { key: `state ${state}`, class: `is-${state}`, ariaPressed: state === chosen },
     )
-  const shown = stateNames.filter((it) => counts[it] > 0 || usualStates.includes(it) || it === chosen)
-  const total = stateNames.reduce((sum, it) => sum + counts[it], 0)
-  return h(
-    'div.numbers',
-    { role: 'group', ariaLabel: 'Recipients by outcome' },
-    number('', total),
-    shown.map((it) => number(it, counts[it])),
+  const shown = order.filter((state) => counts[state] > 0 || usualStates.includes(state) || state === chosen)
+  return [
+    h(
+      'div.shares',
+      { ariaHidden: 'true' },
+      order.map(
+        (state) =>
+          counts[state] > 0 && h('i', { key: state, class: `is-${state}`, '--share': counts[state] }),
+      ),
+    ),
+    h(
+      'div.numbers',
+      { role: 'group', ariaLabel: 'Recipients by outcome' },
+      number('', totalOf(it)),
+      shown.map((state) => number(state, counts[state])),
+    ),
+  ]
+}
+
+/** The acknowledgements over time. It runs on while recipients wait. @param {Rollout} it @param {Page} page */
+function curve(it, page) {
+  const steps = it.curve.map(({ at, acknowledged }) => point(Date.parse(at), acknowledged))
+  if (steps.length < 2) return section('Acknowledgements', h('p.soft', 'None so far.'))
+  // A count stays the same until the next acknowledgement.
+  const points = steps.flatMap((step, i) => (i ? [point(step.at, steps[i - 1].value), step] : step))
+  const from = points[0].at
+  const last = points[points.length - 1].at
+  const to = Math.max(from + 1000, it.counts.waiting ? page.now.getTime() : last + (last - from) / 10)
+  const lines = [
+    { label: 'Acknowledged', color: 'ok', points },
+    { label: 'Recipients', color: 'edge', points: [point(from, totalOf(it)), point(to, totalOf(it))] },
+  ]
+  return section(
+    'Acknowledgements',
+    timeChart('Acknowledgements over time', { from, to, lines, format: count }, page),
   )
 }
 
-/** @param {Recipients} list @param {Selection} selection @param {Page} page */
+/** @param {Rollout} list @param {Selection} selection @param {Page} page */
 function recipients({ items }, { filter }, page) {
   if (!items.length) return h('p.empty', 'No recipients in this list.')
   return table('stacked', ['Recipient', ...(filter ? ['Message'] : []), 'Outcome'], items, (it) =>
     tableRow(
       { key: `${it.id} ${it.client}` },
-      it.client ? namedClientLink(page, it.client) : h('span.soft', 'None'),
+      namedClientLink(page, it.client ?? ''),
       filter &&
         h(
           'td',
@@ -131,31 +178,5 @@ function recipients({ items }, { filter }, page) {
         ),
       h('td', fate(it), it.time && [' ', h('span.soft', time(it.time, page.now))]),
     ),
-  )
-}
-
-/** The buttons that turn the pages. @param {Recipients} list @param {Page} page */
-function turns({ next }, page) {
-  const cursor = page.at.get('cursor') ?? ''
-  /** @type {Map<string, string>} the cursor of the page before each page that was opened */
-  const before = (page.memory.before ??= new Map())
-  /** @param {string} to */
-  function turn(to) {
-    page.choose({ cursor: to })
-    scrollTo(0, 0)
-  }
-  function forward() {
-    before.set(next ?? '', cursor)
-    turn(next ?? '')
-  }
-  return (
-    (cursor || next) &&
-    h(
-      'nav.turns',
-      { ariaLabel: 'Pages of recipients' },
-      button('First', () => turn(''), { disabled: !cursor }),
-      button('Previous', () => turn(before.get(cursor) ?? ''), { disabled: !before.has(cursor) }),
-      button('Next', forward, { disabled: !next }),
-    )
   )
 }

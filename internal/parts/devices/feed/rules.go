@@ -142,6 +142,7 @@ func (f *Feed) ForRule(covers func(*reading.Reading) bool) (all []rule.Known, re
 		case f.isLongGone(&v): // like an imported value, it must keep its retained copy from raising an alert
 			all = append(all, rule.Known{Reading: v.Reading, At: v.At, Imported: true})
 		case v.Source == current.Retained:
+			all = append(all, rule.Known{Reading: v.Reading, At: v.At, IsCopy: true})
 		case v.Source == current.Imported:
 			if f.isStillImported(v.Topic) {
 				all = append(all, rule.Known{Reading: v.Reading, At: v.At, Imported: true})
