@@ -5,6 +5,7 @@ package bridge
 // session. Otherwise the whole copy is a remainder; see remainder.go.
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"slices"
@@ -72,4 +73,48 @@ func (f *fetch) collectFirstCopy(ctx context.Context) error {
 	f.link.temporaryWindow = widestWindow
 	f.count = 0
 	return f.collectAll(ctx)
+}
+
+// copiesFollowWithin is how long the bridge expects the retained copies after it has asked for them.
+const copiesFollowWithin = 10 * time.Second
+
+// aheadMessage is a retained message with QoS 2 that has come live while the bridge was counting. It comes again as a
+// retained copy, which must not be delivered.
+type aheadMessage struct {
+	*packet.Publish
+	until     time.Time
+	hasPassed bool
+}
+
+// aheadOfCopies returns, by topic, the last such messages before the SUBACK that has just been awaited.
+func (p *peer) aheadOfCopies(filters []string) map[string]aheadMessage {
+	all := map[string]aheadMessage{}
+	for _, x := range p.early.packets[:p.searched] {
+		m, isMessage := x.Packet.(*packet.Publish)
+		if !isMessage || !m.Retain() || !matchesAny(filters, string(m.Topic())) {
+			continue
+		}
+		all[string(m.Topic())] = aheadMessage{Publish: m, until: time.Now().Add(copiesFollowWithin)}
+		if m.QoS() < packet.ExactlyOnce || len(m.Payload()) == 0 {
+			delete(all, string(m.Topic()))
+		}
+	}
+	return all
+}
+
+// repeatsLiveMessage reports whether a retained message is the copy of an aheadMessage.
+func (l *Link) repeatsLiveMessage(m *packet.Publish) bool {
+	live, isExpected := l.ahead[string(m.Topic())]
+	switch {
+	case !isExpected:
+		return false
+	case live.Publish == m:
+		live.hasPassed = true
+		l.ahead[string(m.Topic())] = live
+		return false
+	case !live.hasPassed:
+		return false
+	}
+	delete(l.ahead, string(m.Topic()))
+	return bytes.Equal(live.Payload(), m.Payload()) && time.Now().Before(live.until)
 }

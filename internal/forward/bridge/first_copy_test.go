@@ -2,6 +2,7 @@ package bridge
 
 import (
 	"slices"
+	"sync"
 	"testing"
 
 	"github.com/myelin-mqtt/myelin/broker"
@@ -54,6 +55,24 @@ func TestASmallFirstCopyNeedsNoTemporarySession(t *testing.T) {
 		hub.publish("in/event", 1, "pressed")
 		here.expect("pressed")
 	}
+}
+
+func TestALiveMessageDuringTheCountIsNotRepeatedAsItsCopy(t *testing.T) {
+	t.Parallel()
+	edge := newSite(t, broker.Options{})
+	hub := newSite(t, broker.Options{})
+	here := edge.watch("in/#")
+	var once sync.Once
+	f := hub.front(func(p packet.Packet) verdict {
+		if k, ok := p.(*packet.Connect); ok && k.ClientID != "here.b" { // the connection that counts
+			once.Do(func() { hub.retain("in/payment", 2, "paid") })
+		}
+		return pass
+	})
+	run(t, anonymous(edge.bridge(Settings{In: rules("in/#")}, f.url)))
+	here.expect("paid")
+	hub.retain("in/payment", 2, "refunded")
+	here.expect("refunded")
 }
 
 func TestAnImportedBridgeExpectsItsSession(t *testing.T) {

@@ -50,7 +50,7 @@ func (f *flow) send(t *transfer) {
 	switch {
 	case !m.Retain || r == nil || excepted:
 	case f.direction == In:
-		isAdmitted = f.admitRetained(t, &m, name)
+		isAdmitted = !l.repeatsLiveMessage(t.Publish) && f.admitRetained(t, &m, name)
 	default:
 		isAdmitted = !f.isOutdatedCopy(t, &m, name)
 		f.repeatRemoval(&m, name)

@@ -139,6 +139,9 @@ func (l *Link) pair(ctx context.Context, remote *line, old []string) (p pairing,
 		return p, err
 	}
 	if len(owed) > 0 {
+		if p.refused, err = l.subscribe(ctx, remote.peer, withoutCopies(wanted), nil); err != nil {
+			return p, err
+		}
 		if p.crowded, err = l.isCrowded(ctx, remote.peer, p.fresh); err != nil {
 			return p, err
 		}
@@ -146,12 +149,12 @@ func (l *Link) pair(ctx context.Context, remote *line, old []string) (p pairing,
 	}
 	if p.crowded {
 		notes = append(notes, owed...)
-		p.refused, err = l.subscribe(ctx, remote.peer, withoutCopies(wanted), nil)
-	} else { // only now, because a message that has come live would come again as a retained copy
-		p.refused, err = l.subscribe(ctx, remote.peer, wanted, again)
-	}
-	if err != nil {
+	} else if p.refused, err = l.subscribe(ctx, remote.peer, wanted, again); err != nil {
 		return p, err
+	}
+	l.ahead = nil
+	if len(owed) > 0 && !p.crowded && len(wanted) <= maxFilters {
+		l.ahead = remote.aheadOfCopies(p.fresh)
 	}
 	denied := filtersOf(p.refused)
 	p.kept = slices.DeleteFunc(p.kept, func(s packet.Subscription) bool { return slices.Contains(denied, s.Filter) })
