@@ -37,7 +37,7 @@ func serveUsage(c *cobra.Command) error {
 	for name := range strings.FieldsSeq(names) {
 		common.AddFlag(c.Flags().Lookup(name))
 	}
-	_, err := fmt.Fprintf(c.OutOrStderr(), "Usage:\n  %s\n\nExamples:\n%s\n\nCommon flags:\n%s\nEvery setting is also a flag. `man "+
+	_, err := fmt.Fprintf(c.OutOrStderr(), "Usage:\n  %s\n\nExamples:\n%s\n\nCommon flags:\n%s\nMost settings are also flags. `man "+
 		"myelin-serve` and docs/reference/configuration.md list the settings.\n",
 		c.UseLine(), c.Example, common.FlagUsagesWrapped(120))
 	return err

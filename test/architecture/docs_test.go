@@ -75,18 +75,15 @@ func TestNamedDocumentsExist(t *testing.T) {
 	}
 }
 
-// TestChangesHaveLinks: each item of the changelog and each step of an upgrade links to the page that describes it.
+// TestChangesHaveLinks: each item of the changelog links to the page that describes it.
 func TestChangesHaveLinks(t *testing.T) {
-	for _, name := range []string{"CHANGELOG.md", "docs/reference/upgrade.md"} {
-		changes := regexp.MustCompile(`(?m)^ *- .*(\n +[^ -].*)*`).FindAllString(readDocument(t, name), -1)
-		if len(changes) == 0 {
-			t.Errorf("%s has no changes, want a list", name)
-		}
-		for _, c := range changes {
-			isLabel := strings.HasSuffix(c, ":*") // such as "Up to preview 5", above a nested list of steps
-			if !isLabel && !markdownLink.MatchString(c) {
-				t.Errorf("%s: %.50s... has no link, want one", name, c)
-			}
+	changes := regexp.MustCompile(`(?m)^ *- .*(\n +[^ -].*)*`).FindAllString(readDocument(t, "CHANGELOG.md"), -1)
+	if len(changes) == 0 {
+		t.Error("the changelog has no changes, want a list")
+	}
+	for _, c := range changes {
+		if !markdownLink.MatchString(c) {
+			t.Errorf("%.50s... has no link, want one", c)
 		}
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// BenchmarkFleet measures what a fleet costs the goroutine that applies the log. docs/tasks/cells.md uses the
+// BenchmarkFleet measures what a fleet costs the goroutine that applies the log. DESIGN.md uses the
 // results.
 func BenchmarkFleet(b *testing.B) {
 	for _, devices := range []int{100_000, 1_000_000} {

@@ -1,4 +1,4 @@
-// Command scale prints the table of docs/tasks/cells.md. It places a hundred million devices on clusters in several
+// Command scale prints a table of replicated/DESIGN.md. It places a hundred million devices on clusters in several
 // ways, routes a sample of their messages, and applies measured costs to the result.
 package main
 

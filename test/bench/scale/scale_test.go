@@ -11,9 +11,9 @@ import (
 )
 
 func TestTheDocumentHasTheTable(t *testing.T) {
-	text, err := os.ReadFile("../../../docs/tasks/cells.md")
+	text, err := os.ReadFile("../../../internal/cluster/replicated/DESIGN.md")
 	if want := table(); !strings.Contains(string(text), want) {
-		t.Errorf("docs/tasks/cells.md (%v) lacks this table:\n%s", err, want)
+		t.Errorf("the design note (%v) lacks this table:\n%s", err, want)
 	}
 }
 
