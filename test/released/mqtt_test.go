@@ -226,7 +226,10 @@ func (s *site) compare(who string, packets []*packet.Publish, want []delivery) {
 	s.Helper()
 	var got []delivery
 	for _, p := range packets {
-		got = append(got, delivery{*p.Message(), p.SubIDs(nil)})
+		m := *p.Message()
+		// A link adds this property to a message that has waited for it.
+		m.User = slices.DeleteFunc(m.User, func(u packet.UserProperty) bool { return u.Key == "myelin-time" })
+		got = append(got, delivery{m, p.SubIDs(nil)})
 	}
 	lines := func(all []delivery) (text []string) {
 		byStream := func(a, b delivery) int { return strings.Compare(a.stream(), b.stream()) }
