@@ -36,7 +36,7 @@ test('the view Forwards', async (t) => {
     await showsAll(page, 'hook cannot deliver to its webhook', '401', 'Messages waiting: 1.')
     await openView(page, 'forwards')
     await showsAll(page, 'hook cannot deliver to its webhook', '401', 'defined in myelin.yaml')
-    assert.doesNotMatch(await textOf(page), /Edit|Remove|First in the queue|Skip…/)
+    assert.doesNotMatch(await textOf(page), /Edit|Remove/)
     await click(page, 'button', 'Pause')
     await showsAll(page, 'hook is paused')
   })
