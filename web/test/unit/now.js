@@ -131,7 +131,7 @@ export default {
   },
   'each kind of hazard has one surface and no row, also with a silenced rule'() {
     const first = device('hall', 'online', {
-      problem: { text: 'smoke is true' },
+      problem: { text: 'smoke is true', probe: 'detectors' },
       matches: [{ probe: 'detectors', text: 'smoke is true' }],
     })
     const causes = [
@@ -157,7 +157,7 @@ export default {
     equal(hazards, ['smoke', 'none'])
   },
   'a gateway that is offline says what cannot report'() {
-    const problem = { detail: 'Closed without a DISCONNECT', particulars: '1 detector cannot report' }
+    const problem = { detail: 'Closed without a DISCONNECT', detectors: 1 }
     const first = device('zigbee', 'offline', { children: 9, problem })
     const devices = { counts: counts(10, 0), causes: [cause('alert', 'is offline', ['zigbee'], { first })] }
     equal(texts('.problem.critical :is(h2, p)', { devices }), [
