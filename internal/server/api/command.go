@@ -197,7 +197,7 @@ func (x *exchange) run(ctx context.Context) (Response, error) {
 	return out, err
 }
 
-// prepare checks that somebody could answer, and finds out whether all of those can repeat correlation data.
+// prepare checks that the command has a recipient, and whether each recipient can repeat correlation data.
 func (x *exchange) prepare() (*pendingRequest, error) {
 	b := privileged.Of(x.s.o.Broker)
 	all, err := b.Subscribers(x.command.Topic)
